@@ -149,6 +149,12 @@ pub const START_CHECK_FILES_MAX: usize = 128;
 pub const UNSTAMPED_RUN_CHECK_BYTES_MAX: u64 = 16 << 20;
 /// The same for record files. One read may use many of them.
 pub const UNSTAMPED_RECORDS_CHECK_BYTES_MAX: u64 = 1 << 20;
+/// A larger file is compared in the background, in steps of so many bytes.
+pub const DIGEST_CHECK_STEP_BYTES: usize = 2 << 20;
+/// If a block of such a file cannot be read so many times in a row, the file counts as damaged.
+pub const DIGEST_CHECK_READ_ATTEMPTS: u32 = 3;
+/// The checksums of compared files that a store keeps in memory. They take 32 MiB, and cover 16 GiB in blocks of 2 KiB.
+pub const KEPT_CHECKSUMS_MAX: usize = 8 << 20;
 
 /// Adjacent small record files are merged up to this size, in bytes. It keeps the number of files low in a large
 /// store, and each file small enough to be rewritten or fetched quickly.

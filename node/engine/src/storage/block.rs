@@ -67,6 +67,8 @@ pub(super) struct Handle {
     pub offset: u64,
     /// Size, including the header.
     pub bytes: u32,
+    /// The checksum that the block must have. The addresses of releases up to 0.2.4 have none.
+    pub checksum: Option<u32>,
 }
 
 /// The header of a block. Its lengths are within the limits.
@@ -141,7 +143,7 @@ impl Encoder {
         let crc = checksum(offset, &out[start..], stored);
         out.put_u32_le(crc);
         out.extend_from_slice(stored);
-        Ok(Handle { offset, bytes: (out.len() - start) as u32 })
+        Ok(Handle { offset, bytes: (out.len() - start) as u32, checksum: Some(crc) })
     }
 
     fn compress_entries(&mut self, raw: &[u8]) -> io::Result<Option<usize>> {
@@ -171,9 +173,10 @@ pub(super) fn copy(block: &[u8], offset: u64, out: &mut Vec<u8>) -> Handle {
     let (header, stored) = block.split_at(HEADER_BYTES);
     let checked_header = &header[..CHECKED_HEADER_BYTES];
     out.extend_from_slice(checked_header);
-    out.put_u32_le(checksum(offset, checked_header, stored));
+    let crc = checksum(offset, checked_header, stored);
+    out.put_u32_le(crc);
     out.extend_from_slice(stored);
-    Handle { offset, bytes: block.len() as u32 }
+    Handle { offset, bytes: block.len() as u32, checksum: Some(crc) }
 }
 
 impl std::fmt::Debug for Encoder {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::cache::BlockCache;
 use super::handles::Handles;
 use super::reports::DamageReports;
-use super::table::{Kind, TableReader};
+use super::table::{DigestChecks, Kind, TableReader};
 use super::volume::Volume;
 
 /// Access to the sealed files of a volume. Clones share the open files, the block cache and the damage reports.
@@ -16,6 +16,7 @@ pub struct Files {
     cache: Arc<BlockCache>,
     handles: Arc<Handles>,
     reports: Arc<DamageReports>,
+    digest_checks: Arc<DigestChecks>,
 }
 
 impl Files {
@@ -23,15 +24,15 @@ impl Files {
     pub fn new(volume: Arc<dyn Volume>, cache_bytes: u64) -> Self {
         let cache = Arc::new(BlockCache::new(cache_bytes));
         let handles = Arc::new(Handles::new(volume.open_files_max()));
-        Self { volume, cache, handles, reports: Arc::default() }
+        Self { volume, cache, handles, reports: Arc::default(), digest_checks: Arc::default() }
     }
 
-    pub(super) fn shared(&self) -> (Arc<dyn Volume>, Arc<BlockCache>, Arc<DamageReports>) {
-        (Arc::clone(&self.volume), Arc::clone(&self.cache), Arc::clone(&self.reports))
+    pub(super) fn file_handles(&self) -> &Handles {
+        &self.handles
     }
 
-    pub(super) fn file_handles(&self) -> Arc<Handles> {
-        Arc::clone(&self.handles)
+    pub(super) fn digest_checks(&self) -> &DigestChecks {
+        &self.digest_checks
     }
 
     /// The volume.

@@ -62,7 +62,7 @@ pub use store::{
     Reclaimed, RemovedPart, RemovedPartOf, SealHash, SealInput, SealedFile, Share, Staged, Store,
     StoreError,
 };
-pub use table::Summary;
+pub use table::{DigestCheck, DigestChecks, Summary};
 pub use terms::EntryMark;
 pub(crate) use waiting::read_lock;
 pub use waiting::without_waiting;

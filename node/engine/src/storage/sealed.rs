@@ -4,9 +4,11 @@ use std::ops::{ControlFlow, Range};
 use std::sync::{Arc, OnceLock};
 
 use super::error::ReadError;
+use super::names::Label;
 use super::records::RecordsReader;
 use super::run::RunReader;
 use crate::event::StoredRecord;
+use crate::limits::{START_CHECK_FILES_MAX, UNSTAMPED_RUN_CHECK_BYTES_MAX};
 
 /// A run and the records that it indexes.
 #[derive(Debug, Clone)]
@@ -66,6 +68,23 @@ impl Sealed {
         let untraced =
             cover(untraced, whole_end..self.layers.last().map_or(0, |it| it.positions.end));
         if is_certain { self.reclaimed.get_or_init(|| untraced).clone() } else { untraced }
+    }
+
+    /// Uses the newest files for the first time. Their readers compare them with their names, and report damage.
+    pub(super) fn identify_recent_files(&self) {
+        for run in self.runs().rev().take(START_CHECK_FILES_MAX) {
+            let _ = run.len();
+        }
+        for records in self.records().rev().take(START_CHECK_FILES_MAX) {
+            let _ = records.len();
+        }
+        // The sizes of large runs without a stamp nearly always differ. Otherwise only the digest tells them apart.
+        for run in self.runs().filter(|run| run.bytes() > UNSTAMPED_RUN_CHECK_BYTES_MAX) {
+            let of_same_size = self.runs().filter(|other| other.bytes() == run.bytes());
+            if Label::of(run.path()).stamp.is_none() && of_same_size.count() > 1 {
+                let _ = run.verify();
+            }
+        }
     }
 
     /// The runs of all kinds.

@@ -9,6 +9,7 @@ use std::sync::atomic::Ordering;
 use super::super::catalogue::Catalogue;
 use super::super::checkpoint::{Checkpoint, FileMeta};
 use super::super::names::{self, DAMAGED_FOLDER, RECORDS_FOLDER, RUNS_FOLDER};
+use super::super::table::DigestChecks;
 use super::super::volume::Volume as _;
 use super::output::Output;
 use super::parts::Parts;
@@ -53,6 +54,11 @@ impl Store {
         for name in self.shared.files.reports().take() {
             self.fence(&name);
         }
+    }
+
+    /// The large files of older releases that are in use, and not compared with their digests yet.
+    pub fn digest_checks(&self) -> &DigestChecks {
+        self.shared.files.digest_checks()
     }
 
     /// The fenced files, including those that were missing when the store was opened.

@@ -188,7 +188,7 @@ impl Store {
 
         let checkpoint = catalogue.checkpoint();
         let view = View::new(&files, checkpoint.clone(), None, &BTreeSet::new());
-        view.identify_recent_files();
+        view.sealed.identify_recent_files();
         let reported = files.reports().take();
         let mut missing: BTreeMap<String, FileMeta> = checkpoint
             .iter()

@@ -8,7 +8,6 @@ use super::super::files::Files;
 use super::super::records::RecordsReader;
 use super::super::run::RunReader;
 use super::super::sealed::{Sealed, SealedLayer, SealedRecords};
-use crate::limits::START_CHECK_FILES_MAX;
 
 #[derive(Debug, Clone)]
 pub(super) struct View {
@@ -68,15 +67,5 @@ impl View {
             }
         }
         Self { checkpoint, sealed: Arc::new(sealed) }
-    }
-
-    /// Uses the newest files for the first time. Their readers compare them with their names, and report damage.
-    pub fn identify_recent_files(&self) {
-        for run in self.sealed.runs().rev().take(START_CHECK_FILES_MAX) {
-            let _ = run.len();
-        }
-        for records in self.sealed.records().rev().take(START_CHECK_FILES_MAX) {
-            let _ = records.len();
-        }
     }
 }

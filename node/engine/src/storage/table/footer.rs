@@ -1,7 +1,7 @@
 //! The footer, the last bytes of a table: its kind, its number of entries, and the roots of its trees.
 //!
-//! It ends with a hash of all blocks and its own checksum. The hash only makes the stamp of the file unique. Releases up to
-//! 0.2.4 write zeros there, and ignore these bytes.
+//! Then come the checksums of the roots, and a hash of all blocks that makes the stamp of the file unique. Releases up to
+//! 0.2.4 write zeros for both, and ignore these bytes. The footer ends with its own checksum.
 
 use bytes::{Buf as _, BufMut as _};
 
@@ -53,6 +53,11 @@ pub(super) struct Footer {
 }
 
 impl Footer {
+    /// Whether the addresses of the blocks have their checksums.
+    pub fn has_checksums(&self) -> bool {
+        self.entries_root.iter().chain(&self.filter_root).all(|it| it.handle.checksum.is_some())
+    }
+
     pub fn write(&self, blocks: &blake3::Hash) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(FOOTER_BYTES);
         bytes.extend_from_slice(MAGIC);
@@ -63,6 +68,10 @@ impl Footer {
         put_root(&mut bytes, self.entries_root);
         put_root(&mut bytes, self.filter_root);
         bytes.extend_from_slice(&self.properties);
+        bytes.put_u8(self.has_checksums().into());
+        for root in self.entries_root.iter().chain(&self.filter_root) {
+            bytes.put_u32_le(root.handle.checksum.unwrap_or(0));
+        }
         bytes.resize(CHECKED_BYTES - HASH_BYTES, 0);
         bytes.extend_from_slice(&blocks.as_bytes()[..HASH_BYTES]);
         let crc = crc32c::crc32c(&bytes);
@@ -91,24 +100,28 @@ impl Footer {
         if fields.get_u64_le() != file_bytes {
             return Err("the size of the file differs from its footer".to_owned());
         }
-        let entries_root = get_root(&mut fields)?;
-        let filter_root = get_root(&mut fields)?;
+        let mut entries_root = get_root(&mut fields)?;
+        let mut filter_root = get_root(&mut fields)?;
         let mut properties = [0; PROPERTIES_BYTES];
         fields.copy_to_slice(&mut properties);
+        let has_checksums = fields.get_u8() != 0;
+        for root in entries_root.iter_mut().chain(&mut filter_root) {
+            root.handle.checksum = has_checksums.then(|| fields.get_u32_le());
+        }
         Ok(Self { kind, entries, file_bytes, entries_root, filter_root, properties })
     }
 }
 
 fn put_root(bytes: &mut Vec<u8>, root: Option<Root>) {
-    let (handle, depth) =
-        root.map_or((Handle { offset: 0, bytes: 0 }, 0), |root| (root.handle, root.depth));
+    let none = Root { handle: Handle { offset: 0, bytes: 0, checksum: None }, depth: 0 };
+    let Root { handle, depth } = root.unwrap_or(none);
     bytes.put_u64_le(handle.offset);
     bytes.put_u32_le(handle.bytes);
     bytes.put_u8(depth);
 }
 
 fn get_root(fields: &mut &[u8]) -> Result<Option<Root>, String> {
-    let handle = Handle { offset: fields.get_u64_le(), bytes: fields.get_u32_le() };
+    let handle = Handle { offset: fields.get_u64_le(), bytes: fields.get_u32_le(), checksum: None };
     let depth = fields.get_u8();
     if depth > DEPTH_MAX {
         return Err(format!("the footer has tree depth {depth}, must be at most {DEPTH_MAX}"));

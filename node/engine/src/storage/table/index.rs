@@ -1,7 +1,8 @@
 //! Builds a tree of index blocks while the blocks below it are written.
 //!
 //! An entry of an index block consists of the first key of a lower block, the address of that block, and a
-//! note about its first entry. The kind of table defines the note: for records, it is their time.
+//! note about its first entry. The kind of table defines the note: for records, it is their time. The checksum of the
+//! lower block follows the note, where releases up to 0.2.4 ignore it.
 
 use super::super::block::{BlockKind, Handle};
 use super::super::entries::EntriesBuilder;
@@ -73,7 +74,8 @@ impl IndexBuilder {
         let mut address = Vec::with_capacity(16);
         put_varint(&mut address, handle.offset);
         put_varint(&mut address, u64::from(handle.bytes));
-        level.pending.push(first_key, &[&address, note]);
+        let checksum = handle.checksum.expect("a written block has a checksum");
+        level.pending.push(first_key, &[&address, note, &checksum.to_le_bytes()]);
         level.blocks += 1;
         level.last = Some(handle);
         if level.pending.bytes() >= INDEX_BLOCK_BYTES {
@@ -94,10 +96,15 @@ impl IndexBuilder {
     }
 }
 
-/// Decodes the value of an index entry into address and note; `None` if it is invalid.
-pub(super) fn read_address(value: &[u8]) -> Option<(Handle, &[u8])> {
+/// Decodes the value of an entry of the index block at `index` into address and note; `None` if it is invalid.
+pub(super) fn read_address(value: &[u8], index: Handle) -> Option<(Handle, &[u8])> {
     let mut reader = Reader::new(value);
     let offset = reader.varint().ok()?;
     let bytes = reader.varint_u32().ok()?;
-    Some((Handle { offset, bytes }, reader.rest()))
+    // Either all addresses of a tree have checksums, or none.
+    if index.checksum.is_none() {
+        return Some((Handle { offset, bytes, checksum: None }, reader.rest()));
+    }
+    let (note, checksum) = reader.rest().split_last_chunk()?;
+    Some((Handle { offset, bytes, checksum: Some(u32::from_le_bytes(*checksum)) }, note))
 }

@@ -10,14 +10,16 @@
 //! index of the filter pages. The footer has the addresses of both roots. It is checked when the file is
 //! first used.
 
+mod digest_check;
+mod file;
 mod footer;
 mod index;
-mod label;
 mod reader;
 mod resident;
 mod scan;
 mod writer;
 
+pub use digest_check::{DigestCheck, DigestChecks};
 pub(super) use footer::{Kind, PROPERTIES_BYTES};
 pub(super) use reader::{Seek, TableReader};
 pub(super) use scan::Scan;

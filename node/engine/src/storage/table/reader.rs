@@ -1,29 +1,20 @@
 //! Reads a table. A look-up starts at a root in the footer and follows the index through cached blocks.
-//!
-//! A reader opens its file on first use, and [compares it with its name](super::label). So a damaged file does not
-//! prevent a store from opening; the first read of the file reports the damage.
 
-use std::io;
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use parking_lot::RwLock;
 
-use super::super::block::{self, BlockKind, HEADER_BYTES, Handle};
+use super::super::block::{BlockKind, Handle};
 use super::super::cache::{Block, BlockCache};
 use super::super::entries::Entries;
 use super::super::error::ReadError;
 use super::super::files::Files;
 use super::super::filter::{self, FilterBlock, Probe};
-use super::super::handles::Handles;
-use super::super::names::{Label, Stamp};
-use super::super::reports::DamageReports;
-use super::super::volume::{Volume, VolumeFile};
-use super::super::{blocking, waiting};
-use super::footer::{FOOTER_BYTES, Footer, Kind, PROPERTIES_BYTES, Root};
+use super::file::TableFile;
+use super::footer::{Footer, Kind, PROPERTIES_BYTES, Root};
 use super::index::read_address;
-use super::label::{DigestCheck, Fingerprint, OTHER_FILE, OVERWRITTEN, stamp_offset};
 use super::resident::{FilterIndex, FilterPart, Place, ResidentFilter};
 use super::scan::Scan;
 
@@ -43,33 +34,19 @@ pub(in super::super) type Found = (Arc<Entries>, usize);
 
 #[derive(Debug)]
 pub(in super::super) struct TableReader {
-    volume: Arc<dyn Volume>,
-    cache: Arc<BlockCache>,
-    handles: Arc<Handles>,
-    /// Receives the path of the file when a read finds damage.
-    reports: Arc<DamageReports>,
-    path: String,
-    label: Label,
-    kind: Kind,
+    file: Arc<TableFile>,
     /// The size with which the file was written.
     bytes: u64,
-    /// The number of the file in the cache and among the open handles.
-    number: u64,
-    footer: OnceLock<(Footer, Fingerprint)>,
     filter: RwLock<ResidentFilter>,
 }
 
 impl TableReader {
     pub fn new(files: &Files, path: String, kind: Kind, bytes: u64) -> Self {
-        let (volume, cache, reports) = files.shared();
-        let (handles, number) = (files.file_handles(), cache.file_number());
-        let (footer, filter) = Default::default();
-        let label = Label::of(&path);
-        Self { volume, cache, handles, reports, path, label, kind, bytes, number, footer, filter }
+        Self { file: TableFile::new(files, path, kind, bytes), bytes, filter: RwLock::default() }
     }
 
     pub fn path(&self) -> &str {
-        &self.path
+        &self.file.path
     }
 
     /// The size of the file, in bytes.
@@ -158,9 +135,7 @@ impl TableReader {
 
     /// All entries in order. They are read in large pieces and not cached.
     pub fn scan(&self) -> Result<Scan, ReadError> {
-        let (_, fingerprint) = self.identify()?;
-        let file = self.file().map_err(|source| self.io(0, source))?;
-        Ok(Scan::new(file, self.path.clone(), self.bytes, fingerprint.clone()))
+        Scan::new(&self.file, self.file.end()?)
     }
 
     /// Reads and checks every byte of the file.
@@ -176,26 +151,17 @@ impl TableReader {
     /// Removes the blocks of the file from the cache.
     pub fn evict(&self) {
         self.release_filter();
-        self.cache.evict(self.number);
+        self.cache().evict(self.file.number);
     }
 
     /// Frees the resident parts of the filter.
     pub fn release_filter(&self) {
         let resident = std::mem::take(&mut *self.filter.write());
-        self.cache.release(resident.bytes.into_inner());
+        self.cache().release(resident.bytes.into_inner());
     }
 
     pub fn damaged(&self, offset: u64, what: impl Into<String>) -> ReadError {
-        self.reports.add(&self.path);
-        ReadError::damaged(&self.path, offset, what)
-    }
-
-    fn io(&self, offset: u64, source: io::Error) -> ReadError {
-        let error = ReadError::io(&self.path, offset, source);
-        if matches!(error, ReadError::Damaged { .. }) {
-            self.reports.add(&self.path);
-        }
-        error
+        self.file.damaged(offset, what)
     }
 
     fn seek_below(&self, root: Root, seek: &Seek<'_>) -> Result<Option<Found>, ReadError> {
@@ -206,10 +172,13 @@ impl TableReader {
         };
         let index = self.entries_at(BlockKind::Index, root.handle)?;
         let after = index.partition_point(|key, value| {
-            (seek.begins_before)(key, read_address(value).map_or(&[], |(_, note)| note))
+            (seek.begins_before)(
+                key,
+                read_address(value, root.handle).map_or(&[], |(_, note)| note),
+            )
         });
         for slot in after.saturating_sub(1)..index.len() {
-            let handle = self.address(&index, slot, root.handle)?;
+            let handle = self.file.address(&index, slot, root.handle)?;
             // The target may be the first entry after the first of these blocks, but not a later one.
             if let Some(found) = self.seek_below(Root { handle, depth }, seek)? {
                 return Ok(Some(found));
@@ -225,7 +194,7 @@ impl TableReader {
             let index = self.entries_at(BlockKind::Index, handle)?;
             let after = index.partition_point(|first_key, _| first_key <= key);
             let Some(slot) = after.checked_sub(1) else { return Ok(None) };
-            handle = self.address(&index, slot, handle)?;
+            handle = self.file.address(&index, slot, handle)?;
         }
         Ok(Some(handle))
     }
@@ -260,7 +229,7 @@ impl TableReader {
                 Some(FilterPart::Page(_)) => {}
                 Some(FilterPart::Index(below)) => at = below.root,
                 None => {
-                    let handle = self.address(&index.entries, slot, at.handle)?;
+                    let handle = self.file.address(&index.entries, slot, at.handle)?;
                     at = Root { handle, depth: at.depth - 1 };
                     part = self.make_resident(resident, &index.below[slot], at)?;
                 }
@@ -281,7 +250,7 @@ impl TableReader {
         place: &'a OnceLock<FilterPart>,
         at: Root,
     ) -> Result<Option<&'a FilterPart>, ReadError> {
-        if !self.cache.has_room_for_filters() {
+        if !self.cache().has_room_for_filters() {
             return Ok(None);
         }
         let (bytes, part) = if at.depth == 0 {
@@ -296,15 +265,9 @@ impl TableReader {
         // Another thread may have been faster.
         if place.set(part).is_ok() {
             resident.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
-            self.cache.reserve(self.number, at.handle.offset, bytes as u64);
+            self.cache().reserve(self.file.number, at.handle.offset, bytes as u64);
         }
         Ok(place.get())
-    }
-
-    fn address(&self, index: &Entries, slot: usize, at: Handle) -> Result<Handle, ReadError> {
-        read_address(index.entry(slot).1)
-            .map(|(handle, _)| handle)
-            .ok_or_else(|| self.damaged(at.offset, "an index entry has an invalid address"))
     }
 
     fn entries_at(&self, kind: BlockKind, handle: Handle) -> Result<Arc<Entries>, ReadError> {
@@ -318,25 +281,27 @@ impl TableReader {
         handle: Handle,
         is_useful: impl FnOnce(&Entries) -> bool,
     ) -> Result<Arc<Entries>, ReadError> {
-        match self.cache.get(self.number, handle.offset) {
+        match self.cache().get(self.file.number, handle.offset) {
             Some(Block::Entries(entries)) => return Ok(entries),
             Some(Block::Filter(_)) => {
                 return Err(self.damaged(handle.offset, "an index entry refers to a filter page"));
             }
             None => {}
         }
-        let raw = self.read_block(kind, handle)?;
-        let entries =
-            self.label.parse_block(raw).map_err(|what| self.damaged(handle.offset, what))?;
-        let entries = Arc::new(entries);
+        let raw = self.file.read_block(kind, handle)?;
+        let entries = Arc::new(self.file.parse(handle.offset, raw)?);
         if is_useful(&entries) {
-            self.cache.insert(self.number, handle.offset, Block::Entries(Arc::clone(&entries)));
+            self.cache().insert(
+                self.file.number,
+                handle.offset,
+                Block::Entries(Arc::clone(&entries)),
+            );
         }
         Ok(entries)
     }
 
     fn filter_at(&self, handle: Handle) -> Result<Bytes, ReadError> {
-        match self.cache.get(self.number, handle.offset) {
+        match self.cache().get(self.file.number, handle.offset) {
             Some(Block::Filter(bits)) => return Ok(bits),
             Some(Block::Entries(_)) => {
                 return Err(self.damaged(
@@ -346,147 +311,23 @@ impl TableReader {
             }
             None => {}
         }
-        let bits = self.read_block(BlockKind::Filter, handle)?;
+        let bits = self.file.read_block(BlockKind::Filter, handle)?;
         filter::check_page(&bits).map_err(|what| self.damaged(handle.offset, what))?;
-        self.cache.insert(self.number, handle.offset, Block::Filter(bits.clone()));
+        self.cache().insert(self.file.number, handle.offset, Block::Filter(bits.clone()));
         Ok(bits)
     }
 
-    fn read_block(&self, kind: BlockKind, handle: Handle) -> Result<Bytes, ReadError> {
-        self.read_matching_block(kind, handle, &self.identify()?.1)
-    }
-
-    /// Fails if the file no longer has this fingerprint.
-    fn read_matching_block(
-        &self,
-        kind: BlockKind,
-        handle: Handle,
-        fingerprint: &Fingerprint,
-    ) -> Result<Bytes, ReadError> {
-        let blocks_end = self.bytes - FOOTER_BYTES as u64;
-        let end = handle.offset.checked_add(u64::from(handle.bytes));
-        let bytes = handle.bytes as usize;
-        if !(HEADER_BYTES..=block::STORED_BYTES_MAX).contains(&bytes)
-            || end.is_none_or(|end| end > blocks_end)
-        {
-            return Err(
-                self.damaged(handle.offset, "an index entry refers to a block outside the file")
-            );
-        }
-        let failed = |source| self.io(handle.offset, source);
-        waiting::check_may_load(bytes).map_err(failed)?;
-        let (mut stored, mut stamp_now) = (vec![0; bytes], Stamp::default());
-        let mut parts =
-            [(handle.offset, &mut stored[..]), (stamp_offset(self.bytes), &mut stamp_now[..])];
-        self.read_parts(&mut parts).map_err(failed)?;
-        let stored = Bytes::from(stored);
-        let raw = block::decode(kind, handle.offset, &stored)
-            .map_err(|what| self.damaged(handle.offset, what))?;
-        if stamp_now != fingerprint.stamp || !fingerprint.may_have(&stored) {
-            return Err(self.damaged(handle.offset, OVERWRITTEN));
-        }
-        Ok(raw)
-    }
-
-    /// Fills each buffer from its offset in the file, in order.
-    fn read_parts(&self, parts: &mut [(u64, &mut [u8])]) -> io::Result<()> {
-        let file = self.file()?;
-        if parts.iter_mut().all(|(offset, buffer)| file.read_from_memory(*offset, buffer)) {
-            return Ok(());
-        }
-        waiting::check_may_wait()?;
-        self.cache.count_disk_read();
-        blocking::run(|| {
-            parts.iter_mut().try_for_each(|(offset, buffer)| file.read_at(*offset, buffer))
-        })
-    }
-
     fn footer(&self) -> Result<&Footer, ReadError> {
-        Ok(&self.identify()?.0)
+        Ok(&self.file.end()?.footer)
     }
 
-    /// Reads the footer on first use, and compares the file with its name.
-    fn identify(&self) -> Result<&(Footer, Fingerprint), ReadError> {
-        if let Some(known) = self.footer.get() {
-            return Ok(known);
-        }
-        let (footer, stamp) = self.read_footer()?;
-        let fingerprint = match self.label.stamp {
-            Some(named) if named != stamp => return Err(self.damaged(0, OTHER_FILE)),
-            Some(_) => Fingerprint::of_stamp(stamp),
-            None => {
-                self.check_positions(&footer, stamp)?;
-                self.check_digest(stamp)?
-            }
-        };
-        // Another thread may have read the same footer first.
-        Ok(self.footer.get_or_init(|| (footer, fingerprint)))
-    }
-
-    /// Reads the root of a record file, because some reads need only the footer.
-    fn check_positions(&self, footer: &Footer, stamp: Stamp) -> Result<(), ReadError> {
-        if let (Some(_), Some(Root { handle, depth })) =
-            (&self.label.positions, footer.entries_root)
-        {
-            let kind = if depth == 0 { BlockKind::Entries } else { BlockKind::Index };
-            let raw = self.read_matching_block(kind, handle, &Fingerprint::of_stamp(stamp))?;
-            self.label.parse_block(raw).map_err(|what| self.damaged(handle.offset, what))?;
-        }
-        Ok(())
-    }
-
-    /// Refuses an intact file with another digest. Beside a wrong checksum or a bad sector, the other blocks must stay
-    /// readable.
-    fn check_digest(&self, stamp: Stamp) -> Result<Fingerprint, ReadError> {
-        let file = self.file().map_err(|source| self.io(0, source))?;
-        let only_stamp = Fingerprint::of_stamp(stamp);
-        match blocking::run(|| self.label.check_digest(&*file, self.bytes)) {
-            DigestCheck::Skipped => return Ok(only_stamp),
-            DigestCheck::Equal { checksums } => {
-                return Ok(Fingerprint { stamp, checksums: Some(checksums) });
-            }
-            DigestCheck::Different => self.reports.add(&self.path),
-        }
-        let scan =
-            || Scan::new(Arc::clone(&file), self.path.clone(), self.bytes, only_stamp.clone());
-        match blocking::run(|| scan().count_entries()) {
-            Ok(_) => Err(self.damaged(0, OTHER_FILE)),
-            Err(ReadError::Damaged { .. }) => Ok(only_stamp),
-            Err(error) => Err(error),
-        }
-    }
-
-    fn read_footer(&self) -> Result<(Footer, Stamp), ReadError> {
-        let failed = |source| self.io(0, source);
-        let file = waiting::check_may_wait().and_then(|()| self.file()).map_err(failed)?;
-        let bytes = file.bytes().map_err(failed)?;
-        if bytes != self.bytes {
-            let what = format!("the file has {bytes} bytes instead of {}", self.bytes);
-            return Err(self.damaged(0, what));
-        }
-        let Some(footer_offset) = bytes.checked_sub(FOOTER_BYTES as u64) else {
-            return Err(self.damaged(0, "the file is too short for a table"));
-        };
-        let mut footer = [0; FOOTER_BYTES];
-        blocking::run(|| file.read_at(footer_offset, &mut footer))
-            .map_err(|source| self.io(footer_offset, source))?;
-        let stamp = *footer.last_chunk().expect("a footer is longer than a stamp");
-        let footer = Footer::read(&footer, self.kind, bytes)
-            .map_err(|what| self.damaged(footer_offset, what))?;
-        Ok((footer, stamp))
-    }
-
-    fn file(&self) -> io::Result<Arc<dyn VolumeFile>> {
-        let open = || {
-            waiting::check_may_wait().and_then(|()| blocking::run(|| self.volume.open(&self.path)))
-        };
-        self.handles.get(self.number, open)
+    fn cache(&self) -> &BlockCache {
+        self.file.files.cache()
     }
 }
 
 impl Drop for TableReader {
     fn drop(&mut self) {
         self.release_filter();
-        self.handles.close(self.number);
     }
 }

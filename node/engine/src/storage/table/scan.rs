@@ -1,30 +1,31 @@
 //! Reads a table from front to back in large pieces, without the cache: for merging, copying and checking.
+//!
+//! In a file of an older release, only the digest may reveal wrong entries. Use no result before the scan has ended.
 
 use std::sync::Arc;
 
 use bytes::{Bytes, BytesMut};
+use ring::digest;
 
-use super::super::block::{self, BlockKind, HEADER_BYTES, Header};
+use super::super::block::{BlockKind, HEADER_BYTES, Handle, Header};
 use super::super::entries::{Entries, Spans};
 use super::super::error::ReadError;
-use super::super::names::Label;
 use super::super::volume::VolumeFile;
-use super::footer::FOOTER_BYTES;
-use super::label::{Fingerprint, OVERWRITTEN, read_stamp};
+use super::file::{End, OTHER_FILE, TableFile};
+use super::footer::{FOOTER_BYTES, Root};
+use super::writer::Digest;
 
 /// Bytes of one read from the disk.
 const READ_BYTES: u64 = 512 << 10;
+const NOT_IN_INDEX: &str = "the blocks do not match the index";
 
 #[derive(Debug)]
 pub(in super::super) struct Scan {
     file: Arc<dyn VolumeFile>,
-    path: String,
-    label: Label,
-    fingerprint: Fingerprint,
+    table: Arc<TableFile>,
+    proof: Proof,
     /// The offset of the next block.
     offset: u64,
-    /// The end of the last block.
-    end: u64,
     /// Bytes that were read ahead, from `offset` on.
     ahead: Bytes,
     /// The current block.
@@ -35,34 +36,56 @@ pub(in super::super) struct Scan {
     spans: Spans,
 }
 
+/// What shows that the entries belong to the file.
+#[derive(Debug)]
+enum Proof {
+    /// The parts of the index whose leaves are still to come, the next one last.
+    Index(Vec<Root>),
+    Digest(Box<PartialDigest>),
+}
+
+#[derive(Debug)]
+struct PartialDigest {
+    /// Covers the blocks so far.
+    blocks: Digest,
+    footer: [u8; FOOTER_BYTES],
+    /// The first bytes of the digest of the file.
+    expected: [u8; 8],
+}
+
 /// A block that was read and checked.
-struct ReadBlock {
-    kind: BlockKind,
+pub(super) struct ReadBlock {
+    pub header: Header,
+    /// The block as stored in the file, including its header.
+    pub stored: Bytes,
+    offset: u64,
     /// The decompressed contents.
     raw: Bytes,
-    /// The block as stored in the file, including its header.
-    stored: Bytes,
 }
 
 impl Scan {
-    pub(super) fn new(
-        file: Arc<dyn VolumeFile>,
-        path: String,
-        bytes: u64,
-        fingerprint: Fingerprint,
-    ) -> Self {
-        Self {
-            file,
-            label: Label::of(&path),
-            path,
-            fingerprint,
+    pub(super) fn new(table: &Arc<TableFile>, end: &End) -> Result<Self, ReadError> {
+        let proof = match end.needed_digest.filter(|_| !table.findings.has_checksums()) {
+            Some(expected) => {
+                let blocks = Digest(digest::Context::new(&digest::SHA256));
+                Proof::Digest(Box::new(PartialDigest { blocks, footer: end.stored, expected }))
+            }
+            None => Proof::Index(end.footer.entries_root.into_iter().collect()),
+        };
+        Ok(Self {
+            file: table.open().map_err(|source| table.io(0, source))?,
+            table: Arc::clone(table),
+            proof,
             offset: 0,
-            end: bytes - FOOTER_BYTES as u64,
             ahead: Bytes::new(),
             entries: None,
             slot: 0,
             spans: Spans::NONE,
-        }
+        })
+    }
+
+    pub(super) const fn table(&self) -> &Arc<TableFile> {
+        &self.table
     }
 
     /// Moves to the next entry, or to the first one at the start. Returns `false` if there is none.
@@ -85,8 +108,8 @@ impl Scan {
     pub fn next_entries(&mut self) -> Result<Option<(Entries, Bytes)>, ReadError> {
         while let Some(block) = self.next_block()? {
             // A valid block of entries has at least one entry.
-            if block.kind == BlockKind::Entries && !block.raw.is_empty() {
-                return Ok(Some((self.parse(block.raw)?, block.stored)));
+            if block.header.kind == BlockKind::Entries && !block.raw.is_empty() {
+                return Ok(Some((self.table.parse(block.offset, block.raw)?, block.stored)));
             }
         }
         Ok(None)
@@ -107,24 +130,53 @@ impl Scan {
         Ok(if self.advance()? { self.shared() } else { None })
     }
 
-    /// The next block of any kind, checked.
-    fn next_block(&mut self) -> Result<Option<ReadBlock>, ReadError> {
-        if self.offset == self.end {
-            return Ok(None);
+    /// The next block of any kind, checked. A call that the disk has failed can be repeated.
+    pub(super) fn next_block(&mut self) -> Result<Option<ReadBlock>, ReadError> {
+        let offset = self.offset;
+        if offset == self.table.blocks_end() {
+            return self.check_end().map(|()| None);
         }
         self.read_ahead(HEADER_BYTES)?;
         let header = Header::read(&self.ahead).map_err(|what| self.damaged(what))?;
         let bytes = HEADER_BYTES + header.stored_bytes;
         self.read_ahead(bytes)?;
         let stored = self.ahead.slice(..bytes);
-        let raw =
-            block::decode(header.kind, self.offset, &stored).map_err(|what| self.damaged(what))?;
-        if !self.fingerprint.may_have(&stored) {
-            return Err(self.damaged(OVERWRITTEN));
+        let mut at = Handle { offset, bytes: bytes as u32, checksum: None };
+        match &mut self.proof {
+            Proof::Index(coming) => {
+                let leaf = next_leaf(coming, &self.table, &*self.file)?;
+                let leaf = leaf.filter(|leaf| leaf.offset <= offset);
+                match (header.kind, leaf) {
+                    (BlockKind::Entries, Some(leaf)) if leaf.offset == offset => {
+                        at = leaf;
+                        coming.pop();
+                    }
+                    (BlockKind::Index | BlockKind::Filter, None) => {}
+                    _ => return Err(self.damaged(NOT_IN_INDEX)),
+                }
+            }
+            Proof::Digest(digest) => digest.blocks.0.update(&stored),
         }
+        let raw = self.table.decode(header.kind, at, &stored)?;
         self.ahead = self.ahead.slice(bytes..);
         self.offset += bytes as u64;
-        Ok(Some(ReadBlock { kind: header.kind, raw, stored }))
+        Ok(Some(ReadBlock { header, stored, offset, raw }))
+    }
+
+    fn check_end(&self) -> Result<(), ReadError> {
+        match &self.proof {
+            Proof::Index(coming) if coming.is_empty() => Ok(()),
+            Proof::Index(_) => Err(self.damaged(NOT_IN_INDEX)),
+            Proof::Digest(digest) => {
+                let mut whole = digest.blocks.0.clone();
+                whole.update(&digest.footer);
+                if whole.finish().as_ref().starts_with(&digest.expected) {
+                    return Ok(());
+                }
+                self.table.findings.set_other_file();
+                Err(self.table.damaged(0, OTHER_FILE))
+            }
+        }
     }
 
     /// Checks all remaining blocks, and counts their entries.
@@ -136,17 +188,12 @@ impl Scan {
         Ok(count)
     }
 
-    /// Decodes the entries of the block that was read last.
-    fn parse(&self, raw: Bytes) -> Result<Entries, ReadError> {
-        self.label.parse_block(raw).map_err(|what| self.damaged(what))
-    }
-
     /// Reads until at least `bytes` bytes from the next block on are in memory.
     fn read_ahead(&mut self, bytes: usize) -> Result<(), ReadError> {
         if self.ahead.len() >= bytes {
             return Ok(());
         }
-        let left = self.end - self.offset;
+        let left = self.table.blocks_end() - self.offset;
         if bytes as u64 > left {
             return Err(self.damaged("a block extends into the footer"));
         }
@@ -155,19 +202,31 @@ impl Scan {
         let have = self.ahead.len();
         ahead[..have].copy_from_slice(&self.ahead);
         let start = self.offset + have as u64;
-        let stamp = self
-            .file
-            .read_at(start, &mut ahead[have..])
-            .and_then(|()| read_stamp(&*self.file, self.end + FOOTER_BYTES as u64))
-            .map_err(|source| ReadError::io(&self.path, start, source))?;
-        if stamp != self.fingerprint.stamp {
-            return Err(self.damaged(OVERWRITTEN));
-        }
+        self.file.read_at(start, &mut ahead[have..]).map_err(|it| self.table.io(start, it))?;
         self.ahead = ahead.freeze();
         Ok(())
     }
 
     fn damaged(&self, what: impl Into<String>) -> ReadError {
-        ReadError::damaged(&self.path, self.offset, what)
+        self.table.damaged(self.offset, what)
     }
+}
+
+/// Reads index blocks until the last part of `coming` is a leaf, and returns its address.
+fn next_leaf(
+    coming: &mut Vec<Root>,
+    table: &TableFile,
+    file: &dyn VolumeFile,
+) -> Result<Option<Handle>, ReadError> {
+    while let Some(&Root { handle, depth }) = coming.last() {
+        let Some(depth) = depth.checked_sub(1) else { return Ok(Some(handle)) };
+        let read = |buffer: &mut [u8]| file.read_at(handle.offset, buffer);
+        let raw = table.read_block_with(BlockKind::Index, handle, &read)?;
+        let index = table.parse(handle.offset, raw)?;
+        coming.pop();
+        for slot in (0..index.len()).rev() {
+            coming.push(Root { handle: table.address(&index, slot, handle)?, depth });
+        }
+    }
+    Ok(None)
 }

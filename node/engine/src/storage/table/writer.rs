@@ -241,7 +241,7 @@ impl BlockWriter {
     }
 }
 
-struct Digest(digest::Context);
+pub(super) struct Digest(pub digest::Context);
 
 impl std::fmt::Debug for Digest {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {

@@ -5,6 +5,7 @@ mod crash;
 mod damage;
 mod driven;
 mod faults;
+mod older_files;
 mod parts;
 mod sample;
 mod store;

@@ -3,16 +3,18 @@
 use std::sync::Arc;
 
 use super::driven::{self, Model};
+use crate::storage::block::{BlockKind, HEADER_BYTES, Header};
 use crate::storage::volume::Volume as _;
 use crate::storage::{
     FileMeta, Files, ReadError, RecordsReader, RunReader, RunWriter, Store, StoreError, keys, names,
 };
 use crate::testing::{FaultyVolume, Survival};
 
+pub const FOOTER_BYTES: usize = 160;
 const FOLDERS: [&str; 2] = [names::RECORDS_FOLDER, names::RUNS_FOLDER];
 
 /// A disk, and two files of a folder that have the same size.
-fn lookalikes(folder: &str) -> (FaultyVolume, [FileMeta; 2]) {
+pub fn lookalikes(folder: &str) -> (FaultyVolume, [FileMeta; 2]) {
     let disk = FaultyVolume::default();
     let store = driven::open(&disk).unwrap();
     let mut model = Model::new(1);
@@ -34,25 +36,44 @@ fn look_into_all_files(store: &Store) -> Result<(), ReadError> {
     Ok(())
 }
 
-fn assert_damaged<T: std::fmt::Debug>(read: Result<T, ReadError>, name: &str) {
+pub fn assert_damaged<T: std::fmt::Debug>(read: Result<T, ReadError>, name: &str) {
     let error = read.unwrap_err();
     assert!(matches!(&error, ReadError::Damaged { file, .. } if file == name), "{error}");
 }
 
-/// Gives a file the name that it would have in release 0.2.4.
-fn rename_without_stamp(disk: &FaultyVolume, name: &str) -> String {
-    let mut parts: Vec<_> = name.split('-').collect();
-    parts.remove(parts.len() - 2);
-    let older = parts.join("-");
-    disk.rename(name, &older).unwrap();
-    older
+pub fn files_of(disk: &FaultyVolume) -> Files {
+    Files::new(Arc::new(disk.clone()), 1 << 20)
+}
+
+/// Keys that do not compress, so that the sizes of index blocks do not depend on the checksums in them.
+pub fn run_key(number: u64) -> Vec<u8> {
+    [keys::tallied_seal(number).as_slice(), &noise(number, 1_000)].concat()
+}
+
+fn noise(seed: u64, bytes: usize) -> Vec<u8> {
+    let mut noise = vec![0; bytes];
+    blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof().fill(&mut noise);
+    noise
+}
+
+/// Writes a run whose values depend on the seed, and returns its name. The sizes of its blocks do not.
+pub fn write_noise(disk: &FaultyVolume, seed: u64, keys: u64, value_bytes: usize) -> String {
+    let prefix = names::trace_run_prefix();
+    disk.make_folder(names::RUNS_FOLDER).unwrap();
+    let mut writer = RunWriter::create(disk, &prefix).unwrap();
+    let value = noise(!seed, value_bytes);
+    (0..keys).for_each(|number| writer.push(&run_key(number), &value).unwrap());
+    let digest = writer.finish().unwrap().digest;
+    let name =
+        names::finished_name(&prefix, *disk.contents(&prefix).last_chunk().unwrap(), &digest);
+    disk.rename(&prefix, &name).unwrap();
+    name
 }
 
 /// Gives a file the blocks of another one. Its footer stays.
-fn overwrite_blocks(disk: &FaultyVolume, name: &str, other: &str) {
+pub fn overwrite_blocks(disk: &FaultyVolume, name: &str, other: &str) {
     let contents = disk.contents(other);
-    let footer = contents.windows(8).rposition(|it| it == b"RKNTABLE").unwrap();
-    disk.overwrite(name, 0, &contents[..footer]);
+    disk.overwrite(name, 0, &contents[..contents.len() - FOOTER_BYTES]);
 }
 
 #[test]
@@ -96,7 +117,7 @@ fn swapped_file_is_not_merged() {
     for folder in FOLDERS {
         let (disk, [file, other]) = lookalikes(folder);
         let store = driven::open(&disk).unwrap();
-        disk.overwrite(&file.name, 0, &disk.contents(&other.name));
+        overwrite_blocks(&disk, &file.name, &other.name);
         let merged = driven::merge_all(&store);
         assert_eq!(merged.as_ref().err().and_then(StoreError::damaged_file), Some(&*file.name));
     }
@@ -105,66 +126,57 @@ fn swapped_file_is_not_merged() {
 #[test]
 fn scan_notices_that_its_file_is_overwritten() {
     let (disk, [file, other]) = lookalikes(names::RUNS_FOLDER);
-    let files = Files::new(Arc::new(disk.clone()), 1 << 20);
+    let files = files_of(&disk);
     let mut entries = RunReader::new(&files, &file.name, file.bytes).entries().unwrap();
     disk.overwrite(&file.name, 0, &disk.contents(&other.name));
     assert_damaged(entries.next().unwrap(), &file.name);
 }
 
 #[test]
-fn positions_identify_records_without_stamp() {
-    let (disk, [file, other]) = lookalikes(names::RECORDS_FOLDER);
-    let files = Files::new(Arc::new(disk.clone()), 1 << 20);
-    let own = rename_without_stamp(&disk, &file.name);
-    RecordsReader::new(&files, &own, file.bytes).verify().unwrap();
-
-    // The digest in this name raises no objection, like that of a large file.
-    let [(positions, _), (_, digest)] = [&own, &other.name].map(|it| it.rsplit_once('-').unwrap());
-    let wrong = format!("{positions}-{digest}");
-    disk.rename(&other.name, &wrong).unwrap();
-    assert_damaged(RecordsReader::new(&files, &wrong, file.bytes).len(), &wrong);
-}
-
-#[test]
 fn block_of_another_record_file_is_refused() {
     let (disk, [file, other]) = lookalikes(names::RECORDS_FOLDER);
     overwrite_blocks(&disk, &file.name, &other.name);
-    let reader = RecordsReader::new(&Files::new(Arc::new(disk), 1 << 20), &file.name, file.bytes);
+    let reader = RecordsReader::new(&files_of(&disk), &file.name, file.bytes);
     assert_eq!(reader.len().unwrap(), 1);
     assert_damaged(reader.at_or_after(0), &file.name);
     assert_damaged(reader.verify(), &file.name);
 }
 
+/// A misdirected write replaces one block. An interrupted copy replaces all blocks up to one.
 #[test]
-fn digest_identifies_a_run_without_stamp() {
-    let (disk, [file, other]) = lookalikes(names::RUNS_FOLDER);
-    let name = rename_without_stamp(&disk, &file.name);
-    let files = Files::new(Arc::new(disk.clone()), 1 << 20);
-    let reader = || RunReader::new(&files, &name, file.bytes);
-    let (key, _) = reader().seek(&[]).unwrap().unwrap();
-    assert!(files.reports().take().is_empty());
-
-    disk.overwrite(&name, 0, b"damage");
-    assert!(reader().may_contain(keys::filter_key(&key)).unwrap(), "intact blocks stay readable");
-    assert!(files.reports().take().contains(&name));
-
-    disk.overwrite(&name, 0, &disk.contents(&other.name));
-    assert_damaged(reader().may_contain(keys::filter_key(&key)), &name);
+fn no_block_of_another_run_is_used() {
+    const KEYS: u64 = 30;
+    let disk = FaultyVolume::default();
+    let [name, other] = [1, 2].map(|seed| write_noise(&disk, seed, KEYS, 5_000));
+    let (own, other) = (disk.contents(&name), disk.contents(&other));
+    assert_eq!(own.len(), other.len());
+    let reader = || RunReader::new(&files_of(&disk), &name, own.len() as u64);
+    let value = reader().get(&run_key(0)).unwrap().unwrap();
+    let (mut end, mut index_blocks) = (0, 0);
+    while end < own.len() - FOOTER_BYTES {
+        let (start, header) = (end, Header::read(&own[end..]).unwrap());
+        end += HEADER_BYTES + header.stored_bytes;
+        index_blocks += u32::from(header.kind == BlockKind::Index);
+        for start in [start, 0].into_iter().filter(|&it| own[it..end] != other[it..end]) {
+            disk.overwrite(&name, start, &other[start..end]);
+            let reader = reader();
+            let found: Vec<_> = (0..KEYS).map(|number| reader.get(&run_key(number))).collect();
+            assert!(found.iter().flatten().all(|it| it.as_ref() == Some(&value)));
+            assert_damaged(found.into_iter().try_for_each(|it| it.map(drop)), &name);
+            let mut scan = reader.entries().unwrap();
+            assert_damaged(scan.try_for_each(|it| it.map(|it| assert_eq!(it.1, value))), &name);
+            disk.overwrite(&name, 0, &own);
+        }
+    }
+    assert!(index_blocks > 2, "the index has several levels");
 }
 
-/// Small runs of release 0.2.4 often have equal footers.
 #[test]
-fn open_run_without_stamp_refuses_other_blocks() {
+fn filter_of_another_run_is_refused() {
     let (disk, [file, other]) = lookalikes(names::RUNS_FOLDER);
-    let name = rename_without_stamp(&disk, &file.name);
-    let files = Files::new(Arc::new(disk.clone()), 1 << 20);
-    let reader = RunReader::new(&files, &name, file.bytes);
-    reader.verify().unwrap();
-    overwrite_blocks(&disk, &name, &other.name);
-    assert_damaged(reader.seek(&[]), &name);
-    assert_damaged(reader.may_contain(b"any"), &name);
-    assert_damaged(reader.verify(), &name);
-    assert!(files.reports().take().contains(&name));
+    overwrite_blocks(&disk, &file.name, &other.name);
+    let reader = RunReader::new(&files_of(&disk), &file.name, file.bytes);
+    assert_damaged(reader.may_contain(b"any"), &file.name);
 }
 
 /// A rotation gives such key runs.

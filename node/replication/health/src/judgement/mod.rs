@@ -319,7 +319,14 @@ fn log_consistency(views: &Views<'_>, at_us: u64) -> Verdict {
     }
     for view in views.answered.iter().filter(|view| !view.fenced_files.is_empty()) {
         let (node_id, files) = (view.node_id, view.fenced_files.len());
-        findings.degraded(format!("member {node_id} is replacing damaged files: {files}"));
+        let is_alone = view.membership.as_ref().is_some_and(|it| it.members.len() == 1);
+        findings.degraded(if is_alone {
+            format!(
+                "the only member has damaged files: {files}; put intact copies back and restart it, or restore a backup"
+            )
+        } else {
+            format!("member {node_id} is replacing damaged files: {files}")
+        });
     }
     for message in capacity::describe_full_members(&views.answered) {
         findings.degraded(message);

@@ -379,6 +379,10 @@ fn lagging_or_damaged_voter_is_degraded() {
         Log,
         "member 2 is replacing damaged files: 1",
     );
+    let mut alone = Store { membership: membership(&[1]), ..Store::healthy() };
+    alone.answers.truncate(1);
+    let alone = alone.with(1, damaged).with(1, |it| it.membership = Some(membership(&[1])));
+    check(&alone, Degraded, Log, "the only member has damaged files: 1");
 }
 
 #[test]

@@ -6,6 +6,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use reckon_base::offload::Offload;
 use reckon_base::{limits, task};
 use reckon_engine::engine::{Engine, StateReader};
+use reckon_engine::storage::{DigestCheck, Store};
 use reckon_log::LogStore;
 use reckon_log::files::Disk;
 use tokio::sync::watch;
@@ -60,6 +61,7 @@ impl Member {
             self.offload.clone(),
             failed.clone(),
         ));
+        task::spawn(check_digests(self.store.clone(), self.offload.clone(), failed.clone()));
         task::spawn(repairer.run(self.raft.clone(), Arc::clone(&self.engine), failed));
     }
 }
@@ -93,6 +95,24 @@ async fn survey_removals(
             }
         }
         tokio::time::sleep(limits::SURVEY_INTERVAL).await;
+    }
+}
+
+/// Compares large files of older releases with their digests. Ends when `closed` has no receiver any more.
+async fn check_digests(store: Store, offload: Offload, closed: watch::Sender<Option<String>>) {
+    let mut unfinished: Option<DigestCheck> = None;
+    let mut pause = limits::DIGEST_CHECK_PAUSE;
+    while timeout(pause, closed.closed()).await.is_err() {
+        pause = limits::REPAIR_LOOK_INTERVAL;
+        if unfinished.is_some() || !store.digest_checks().is_empty() {
+            let store = store.clone();
+            let step = move || {
+                let mut check = unfinished.or_else(|| store.digest_checks().begin_next())?;
+                check.advance().then_some(check)
+            };
+            unfinished = offload.run_in_background(step).await;
+            pause = limits::DIGEST_CHECK_PAUSE;
+        }
     }
 }
 

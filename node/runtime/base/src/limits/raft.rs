@@ -165,6 +165,8 @@ pub const EARLY_RECLAIM_TIME_PART: u32 = 10;
 pub const SNAPSHOT_KNOWN_TIMEOUT: Duration = Duration::from_secs(10);
 /// How often a member surveys new removals.
 pub const SURVEY_INTERVAL: Duration = Duration::from_millis(100);
+/// Time between two steps of a digest check in the background. So it reads at most 20 MiB per second.
+pub const DIGEST_CHECK_PAUSE: Duration = Duration::from_millis(100);
 /// How often a member checks for reports of damaged files.
 pub const REPAIR_LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// Time between two attempts to repair a damaged file.

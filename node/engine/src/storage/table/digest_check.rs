@@ -1,0 +1,166 @@
+//! Compares a file of release 0.2.4 or older with the digest in its name: a small one on first use, a large one in the
+//! background.
+//!
+//! | the file | later reads |
+//! |---|---|
+//! | has the digest | accept only the blocks that it had then |
+//! | is intact, with another digest | fail |
+//! | has a damaged or unreadable block | get the other blocks until the repair, because this may be the only copy |
+
+use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+
+use parking_lot::Mutex;
+
+use super::super::error::ReadError;
+use super::file::{End, TableFile};
+use super::footer::Kind;
+use super::scan::Scan;
+use crate::limits::{DIGEST_CHECK_READ_ATTEMPTS, DIGEST_CHECK_STEP_BYTES, KEPT_CHECKSUMS_MAX};
+
+/// What the digest has shown about a file.
+#[derive(Debug, Default)]
+pub(super) struct Findings {
+    is_other_file: AtomicBool,
+    /// Those of all blocks, sorted. A checksum also covers the offset of its block.
+    checksums: OnceLock<Box<[u32]>>,
+}
+
+/// The files of a store that wait for their check.
+#[derive(Debug, Default)]
+pub struct DigestChecks {
+    waiting: Mutex<VecDeque<Weak<TableFile>>>,
+    /// The number of checksums in all [`Findings`].
+    kept: AtomicUsize,
+}
+
+/// The check of one file. It reports damage as a read does.
+#[derive(Debug)]
+pub struct DigestCheck {
+    scan: Scan,
+    /// `None`: the file has too many blocks.
+    checksums: Option<Vec<u32>>,
+    /// Since the last block that was read.
+    failed_reads: u32,
+}
+
+impl Findings {
+    pub fn is_other_file(&self) -> bool {
+        self.is_other_file.load(Ordering::Relaxed)
+    }
+
+    pub fn set_other_file(&self) {
+        self.is_other_file.store(true, Ordering::Relaxed);
+    }
+
+    pub fn has_checksums(&self) -> bool {
+        self.checksums.get().is_some()
+    }
+
+    /// Whether the file may have a block with this checksum. `false` is certain.
+    pub fn may_have(&self, checksum: u32) -> bool {
+        self.checksums.get().is_none_or(|known| known.binary_search(&checksum).is_ok())
+    }
+}
+
+impl DigestChecks {
+    /// Whether no file waits.
+    pub fn is_empty(&self) -> bool {
+        self.waiting.lock().is_empty()
+    }
+
+    /// Opens the next file. `None`: none waits, or it cannot be opened now.
+    pub fn begin_next(&self) -> Option<DigestCheck> {
+        let mut waiting = std::iter::from_fn(|| self.waiting.lock().pop_front());
+        let table = waiting.find_map(|table| table.upgrade())?;
+        let check = table.end().and_then(|end| DigestCheck::new(&table, end));
+        if check.as_ref().is_err_and(ReadError::retryable) {
+            self.waiting.lock().push_back(Arc::downgrade(&table));
+        }
+        check.ok()
+    }
+
+    /// Runs come first: the blocks of record files are also compared with their positions.
+    pub(super) fn request(&self, table: &Arc<TableFile>) {
+        let mut waiting = self.waiting.lock();
+        match table.kind {
+            Kind::Run => waiting.push_front(Arc::downgrade(table)),
+            Kind::Records => waiting.push_back(Arc::downgrade(table)),
+        }
+    }
+
+    pub(super) fn release(&self, findings: &Findings) {
+        self.kept.fetch_sub(findings.checksums.get().map_or(0, |it| it.len()), Ordering::Relaxed);
+    }
+
+    /// Keeps the checksums of a file, if there is room for them.
+    fn keep(&self, findings: &Findings, mut checksums: Vec<u32>) {
+        checksums.sort_unstable();
+        let count = checksums.len();
+        let has_room = self.kept.fetch_add(count, Ordering::Relaxed) + count <= KEPT_CHECKSUMS_MAX;
+        if !has_room || findings.checksums.set(checksums.into()).is_err() {
+            self.kept.fetch_sub(count, Ordering::Relaxed);
+        }
+    }
+}
+
+impl DigestCheck {
+    pub(super) fn new(table: &Arc<TableFile>, end: &End) -> Result<Self, ReadError> {
+        Ok(Self { scan: Scan::new(table, end)?, checksums: Some(Vec::new()), failed_reads: 0 })
+    }
+
+    /// Reads the next [`DIGEST_CHECK_STEP_BYTES`]. Returns `false` if the check has ended, or nobody reads the file any more.
+    pub fn advance(&mut self) -> bool {
+        if Arc::strong_count(self.scan.table()) == 1 {
+            return false;
+        }
+        self.read_step().unwrap_or_else(|error| {
+            self.failed_reads += 1;
+            let tries_again = error.retryable() && self.failed_reads < DIGEST_CHECK_READ_ATTEMPTS;
+            if !tries_again {
+                tracing::warn!(target: crate::LOG_TARGET, %error, "a sealed file fails its check");
+                self.scan.table().files.reports().add(error.file());
+            }
+            tries_again
+        })
+    }
+
+    fn read_step(&mut self) -> Result<bool, ReadError> {
+        let mut bytes = 0;
+        while let Some(block) = self.scan.next_block()? {
+            self.failed_reads = 0;
+            self.checksums.take_if(|it| it.len() == KEPT_CHECKSUMS_MAX);
+            if let Some(checksums) = &mut self.checksums {
+                checksums.push(block.header.crc);
+            }
+            bytes += block.stored.len();
+            if bytes >= DIGEST_CHECK_STEP_BYTES {
+                return Ok(true);
+            }
+        }
+        if let Some(checksums) = self.checksums.take() {
+            let table = self.scan.table();
+            table.files.digest_checks().keep(&table.findings, checksums);
+        }
+        Ok(false)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn checksums_are_kept_within_the_limit() {
+        let checks = DigestChecks { kept: (KEPT_CHECKSUMS_MAX - 3).into(), ..Default::default() };
+        let [first, second]: [Findings; 2] = Default::default();
+        checks.keep(&first, vec![9, 4]);
+        checks.keep(&second, vec![1, 2]);
+        assert_eq!([4, 5, 9].map(|it| first.may_have(it)), [true, false, true]);
+        assert!(!second.has_checksums() && second.may_have(5));
+        checks.release(&first);
+        checks.keep(&second, vec![1, 2, 3]);
+        assert!(second.has_checksums());
+    }
+}

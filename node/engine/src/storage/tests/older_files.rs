@@ -1,0 +1,182 @@
+//! Files of releases up to 0.2.4 have no chain of checksums. Their digests identify them.
+
+use std::sync::Arc;
+
+use ring::digest::{SHA256, digest};
+
+use super::swapped::{
+    FOOTER_BYTES, assert_damaged, files_of, lookalikes, overwrite_blocks, run_key, write_noise,
+};
+use crate::limits::{DIGEST_CHECK_READ_ATTEMPTS, UNSTAMPED_RUN_CHECK_BYTES_MAX};
+use crate::storage::volume::Volume as _;
+use crate::storage::{Files, RecordsReader, RunReader, Sealed, names};
+use crate::testing::{Calls, Fault, FaultyVolume};
+
+/// The bytes of a footer that release 0.2.4 uses, without its checksum.
+const OLDER_FOOTER_BYTES: usize = 119;
+const SMALL: usize = 1 << 16;
+const LARGE: usize = UNSTAMPED_RUN_CHECK_BYTES_MAX as usize;
+const KEYS: u64 = 8;
+
+/// Gives a file the footer and the name that it would have in release 0.2.4.
+fn make_older(disk: &FaultyVolume, name: &str) -> String {
+    let contents = disk.contents(name);
+    let offset = contents.len() - FOOTER_BYTES;
+    let mut footer = contents[offset..][..OLDER_FOOTER_BYTES].to_vec();
+    footer.resize(FOOTER_BYTES - 4, 0);
+    footer.extend(crc32c::crc32c(&footer).to_le_bytes());
+    disk.overwrite(name, offset, &footer);
+    let digest = *digest(&SHA256, &disk.contents(name)).as_ref().first_chunk().unwrap();
+    let (prefix, _stamp_and_digest) = name.rsplit_once("-s").unwrap();
+    let older = format!("{prefix}-{:016x}", u64::from_be_bytes(digest));
+    disk.rename(name, &older).unwrap();
+    older
+}
+
+/// Two runs with other values, but equal footers and equal sizes of all blocks.
+struct Twins {
+    disk: FaultyVolume,
+    files: Files,
+    own: String,
+    other: String,
+}
+
+impl Twins {
+    fn new(value_bytes: usize) -> Self {
+        let disk = FaultyVolume::default();
+        let write = |seed| write_noise(&disk, seed, KEYS, value_bytes / KEYS as usize);
+        let [own, other] = [1, 2].map(|seed| make_older(&disk, &write(seed)));
+        let footer = |name| *disk.contents(name).last_chunk::<FOOTER_BYTES>().unwrap();
+        assert_eq!(footer(&own), footer(&other));
+        Self { files: files_of(&disk), disk, own, other }
+    }
+
+    fn reader(&self, name: &str) -> RunReader {
+        RunReader::new(&self.files, name, self.disk.contents(name).len() as u64)
+    }
+
+    fn swap(&self) {
+        overwrite_blocks(&self.disk, &self.own, &self.other);
+    }
+
+    /// Runs the checks in the background, and returns the reported files.
+    fn finish_checks(&self) -> Vec<String> {
+        while let Some(mut check) = self.files.digest_checks().begin_next() {
+            while check.advance() {}
+        }
+        self.files.reports().take().into_iter().collect()
+    }
+}
+
+#[test]
+fn small_run_is_refused_on_first_use() {
+    let twins = Twins::new(SMALL);
+    twins.swap();
+    assert_damaged(twins.reader(&twins.own).len(), &twins.own);
+}
+
+#[test]
+fn large_run_is_refused_after_background_check() {
+    let twins = Twins::new(LARGE);
+    twins.swap();
+    let reader = twins.reader(&twins.own);
+    reader.may_contain(&run_key(0)).unwrap();
+    twins.disk.fail(Calls::Reads, 5, 1, Fault::Eio);
+    assert_eq!(twins.finish_checks(), [&*twins.own]);
+    assert_damaged(reader.may_contain(&run_key(0)), &twins.own);
+}
+
+#[test]
+fn scan_of_large_run_checks_its_digest() {
+    let twins = Twins::new(LARGE);
+    let scan = || twins.reader(&twins.own).entries()?.try_for_each(|entry| entry.map(drop));
+    scan().unwrap();
+    twins.swap();
+    assert_damaged(scan(), &twins.own);
+}
+
+#[test]
+fn start_compares_large_runs_of_equal_size() {
+    let twins = Twins::new(LARGE);
+    twins.swap();
+    let mut sealed = Sealed::default();
+    sealed.key_runs = [&twins.own, &twins.other].map(|it| Arc::new(twins.reader(it))).into();
+    sealed.identify_recent_files();
+    assert_eq!(twins.files.reports().take(), [twins.own.clone()].into());
+    assert_damaged(sealed.key_runs[0].get(&run_key(0)), &twins.own);
+}
+
+#[test]
+fn checked_run_refuses_other_blocks() {
+    for bytes in [SMALL, LARGE] {
+        let twins = Twins::new(bytes);
+        let reader = twins.reader(&twins.own);
+        reader.get(&run_key(0)).unwrap().unwrap();
+        assert!(twins.finish_checks().is_empty());
+        reader.verify().unwrap();
+        twins.swap();
+        assert_damaged(reader.get(&run_key(1)), &twins.own);
+        assert_damaged(reader.verify(), &twins.own);
+    }
+}
+
+#[test]
+fn unchecked_run_notices_another_footer() {
+    let twins = Twins::new(LARGE);
+    let reader = twins.reader(&twins.own);
+    reader.len().unwrap();
+    twins.disk.overwrite(&twins.own, reader.bytes() as usize - 5, b"other");
+    assert_damaged(reader.get(&run_key(0)), &twins.own);
+}
+
+#[test]
+fn check_ends_with_the_last_reader() {
+    let twins = Twins::new(LARGE);
+    let reader = twins.reader(&twins.own);
+    reader.len().unwrap();
+    let mut check = twins.files.digest_checks().begin_next().unwrap();
+    assert!(check.advance());
+    drop(reader);
+    assert!(!check.advance());
+}
+
+#[test]
+fn failed_read_does_not_skip_the_check() {
+    let twins = Twins::new(SMALL);
+    let attempts = u64::from(DIGEST_CHECK_READ_ATTEMPTS);
+    let open_with_failures = |times| {
+        let reader = twins.reader(&twins.own);
+        // The first calls open the file, and read its size and its footer.
+        twins.disk.fail(Calls::Reads, 3, times, Fault::Eio);
+        reader.len()
+    };
+    open_with_failures(attempts - 1).unwrap();
+    assert!(twins.finish_checks().is_empty());
+    open_with_failures(attempts).unwrap();
+    assert_eq!(twins.finish_checks(), [&*twins.own]);
+    twins.swap();
+    assert_damaged(open_with_failures(attempts - 1), &twins.own);
+}
+
+#[test]
+fn intact_blocks_stay_readable_beside_damage() {
+    let twins = Twins::new(SMALL);
+    let expected = twins.reader(&twins.own).get(&run_key(1)).unwrap();
+    twins.disk.overwrite(&twins.own, 0, b"damage");
+    assert_eq!(twins.reader(&twins.own).get(&run_key(1)).unwrap(), expected);
+    assert_eq!(twins.finish_checks(), [&*twins.own]);
+}
+
+#[test]
+fn positions_identify_records() {
+    let (disk, [file, other]) = lookalikes(names::RECORDS_FOLDER);
+    let files = files_of(&disk);
+    let [own, other] = [&file, &other].map(|it| make_older(&disk, &it.name));
+    RecordsReader::new(&files, &own, file.bytes).verify().unwrap();
+
+    // The digest in this name raises no objection, like that of a large file before its check.
+    let [(positions, _), (_, digest)] = [&own, &other].map(|it| it.rsplit_once('-').unwrap());
+    let wrong = format!("{positions}-{digest}");
+    disk.rename(&other, &wrong).unwrap();
+    assert_damaged(RecordsReader::new(&files, &wrong, file.bytes).len(), &wrong);
+}
