@@ -151,8 +151,10 @@ pub const UNSTAMPED_RUN_CHECK_BYTES_MAX: u64 = 16 << 20;
 pub const UNSTAMPED_RECORDS_CHECK_BYTES_MAX: u64 = 1 << 20;
 /// A larger file is compared in the background, in steps of so many bytes.
 pub const DIGEST_CHECK_STEP_BYTES: usize = 2 << 20;
-/// If a block of such a file cannot be read so many times in a row, the file counts as damaged.
-pub const DIGEST_CHECK_READ_ATTEMPTS: u32 = 3;
+/// So is a small file, if one of its blocks cannot be read so many times in a row.
+pub const DIGEST_CHECK_QUICK_ATTEMPTS: u32 = 3;
+/// If a block cannot be read in so many steps, its file counts as damaged. They take at least half a minute.
+pub const DIGEST_CHECK_READ_ATTEMPTS: u32 = 300;
 /// The checksums of compared files that a store keeps in memory. They take 32 MiB, and cover 16 GiB in blocks of 2 KiB.
 pub const KEPT_CHECKSUMS_MAX: usize = 8 << 20;
 

@@ -19,6 +19,11 @@ impl DamageReports {
         }
     }
 
+    /// Forgets the damage of files that are replaced.
+    pub fn remove(&self, replaced: &BTreeSet<String>) {
+        self.paths.lock().retain(|path| !replaced.contains(path));
+    }
+
     pub fn take(&self) -> BTreeSet<String> {
         std::mem::take(&mut self.paths.lock())
     }

@@ -136,8 +136,8 @@ impl RecordsReader {
         self.table.verify()
     }
 
-    pub(crate) fn evict(&self) {
-        self.table.evict();
+    pub(crate) fn retire(&self) {
+        self.table.retire();
     }
 
     fn record(&self, entries: &Entries, slot: usize) -> Result<StoredRecord, ReadError> {
@@ -146,7 +146,7 @@ impl RecordsReader {
     }
 }
 
-/// The records of a file in order. Iteration ends after an error.
+/// The records of a file in order. The caller must stop at an error.
 #[derive(Debug)]
 pub struct RecordsEntries {
     path: String,

@@ -182,12 +182,12 @@ impl RunReader {
         self.table.release_filter();
     }
 
-    pub(crate) fn evict(&self) {
-        self.table.evict();
+    pub(crate) fn retire(&self) {
+        self.table.retire();
     }
 }
 
-/// The keys and values of a run in order. Iteration ends after an error.
+/// The keys and values of a run in order. The caller must stop at an error.
 #[derive(Debug)]
 pub struct RunEntries(Scan);
 

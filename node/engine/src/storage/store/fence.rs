@@ -118,8 +118,8 @@ impl Shared {
         self.fenced.lock().contains_key(name)
     }
 
-    /// Finishes the replacement of files after a commit: `received` files are not fenced any more, and cached
-    /// blocks of the files in `before` with the same names are removed.
+    /// Finishes the replacement of files after a commit: `received` files are not fenced any more, and the
+    /// readers in `before` with the same names are retired.
     pub(super) fn finish_received(
         &self,
         changes: &mut Changes,
@@ -137,10 +137,11 @@ impl Shared {
             }
         }
         for run in before.sealed.runs().filter(|run| received.contains(run.path())) {
-            run.evict();
+            run.retire();
         }
         for records in before.sealed.records().filter(|file| received.contains(file.path())) {
-            records.evict();
+            records.retire();
         }
+        self.files.reports().remove(received);
     }
 }

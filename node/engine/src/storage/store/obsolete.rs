@@ -57,10 +57,10 @@ impl Obsolete {
         holders > 1
     }
 
-    fn evict(&self) {
+    fn retire(&self) {
         match &self.reader {
-            Reader::Run(reader) => reader.evict(),
-            Reader::Records(reader) => reader.evict(),
+            Reader::Run(reader) => reader.retire(),
+            Reader::Records(reader) => reader.retire(),
         }
     }
 }
@@ -126,7 +126,7 @@ impl Shared {
             if obsolete.is_held() {
                 return true;
             }
-            obsolete.evict();
+            obsolete.retire();
             // A file that cannot be removed is tried again. The next start removes it at the latest.
             self.volume.remove(obsolete.path()).is_err()
         });

@@ -17,7 +17,10 @@ use super::super::error::ReadError;
 use super::file::{End, TableFile};
 use super::footer::Kind;
 use super::scan::Scan;
-use crate::limits::{DIGEST_CHECK_READ_ATTEMPTS, DIGEST_CHECK_STEP_BYTES, KEPT_CHECKSUMS_MAX};
+use crate::limits::{
+    DIGEST_CHECK_QUICK_ATTEMPTS, DIGEST_CHECK_READ_ATTEMPTS, DIGEST_CHECK_STEP_BYTES,
+    KEPT_CHECKSUMS_MAX,
+};
 
 /// What the digest has shown about a file.
 #[derive(Debug, Default)]
@@ -94,11 +97,11 @@ impl DigestChecks {
         self.kept.fetch_sub(findings.checksums.get().map_or(0, |it| it.len()), Ordering::Relaxed);
     }
 
-    /// Keeps the checksums of a file, if there is room for them.
-    fn keep(&self, findings: &Findings, mut checksums: Vec<u32>) {
+    /// Keeps the checksums of a file, if all kept ones are then at most `kept_max`.
+    fn keep(&self, findings: &Findings, mut checksums: Vec<u32>, kept_max: usize) {
         checksums.sort_unstable();
         let count = checksums.len();
-        let has_room = self.kept.fetch_add(count, Ordering::Relaxed) + count <= KEPT_CHECKSUMS_MAX;
+        let has_room = self.kept.fetch_add(count, Ordering::Relaxed) + count <= kept_max;
         if !has_room || findings.checksums.set(checksums.into()).is_err() {
             self.kept.fetch_sub(count, Ordering::Relaxed);
         }
@@ -120,10 +123,20 @@ impl DigestCheck {
             let tries_again = error.retryable() && self.failed_reads < DIGEST_CHECK_READ_ATTEMPTS;
             if !tries_again {
                 tracing::warn!(target: crate::LOG_TARGET, %error, "a sealed file fails its check");
-                self.scan.table().files.reports().add(error.file());
+                self.scan.table().report();
             }
             tries_again
         })
+    }
+
+    /// Runs the check without pauses. Returns `false` if the disk does not deliver a block now.
+    pub(super) fn try_to_finish(&mut self) -> bool {
+        while self.advance() {
+            if self.failed_reads == DIGEST_CHECK_QUICK_ATTEMPTS {
+                return false;
+            }
+        }
+        true
     }
 
     fn read_step(&mut self) -> Result<bool, ReadError> {
@@ -141,7 +154,10 @@ impl DigestCheck {
         }
         if let Some(checksums) = self.checksums.take() {
             let table = self.scan.table();
-            table.files.digest_checks().keep(&table.findings, checksums);
+            // Small runs are few, and often have equal stamps.
+            let is_small_run = table.kind == Kind::Run && table.is_small();
+            let kept_max = if is_small_run { usize::MAX } else { KEPT_CHECKSUMS_MAX };
+            table.files.digest_checks().keep(&table.findings, checksums, kept_max);
         }
         Ok(false)
     }
@@ -153,14 +169,14 @@ mod tests {
 
     #[test]
     fn checksums_are_kept_within_the_limit() {
-        let checks = DigestChecks { kept: (KEPT_CHECKSUMS_MAX - 3).into(), ..Default::default() };
+        let checks = DigestChecks::default();
         let [first, second]: [Findings; 2] = Default::default();
-        checks.keep(&first, vec![9, 4]);
-        checks.keep(&second, vec![1, 2]);
+        checks.keep(&first, vec![9, 4], 3);
+        checks.keep(&second, vec![1, 2], 3);
         assert_eq!([4, 5, 9].map(|it| first.may_have(it)), [true, false, true]);
         assert!(!second.has_checksums() && second.may_have(5));
         checks.release(&first);
-        checks.keep(&second, vec![1, 2, 3]);
+        checks.keep(&second, vec![1, 2, 3], 3);
         assert!(second.has_checksums());
     }
 }

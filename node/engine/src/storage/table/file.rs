@@ -6,6 +6,7 @@
 //! [compared with their digests](super::digest_check) instead.
 
 use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Once, OnceLock};
 
 use bytes::Bytes;
@@ -38,6 +39,8 @@ pub(super) struct TableFile {
     label: Label,
     end: OnceLock<End>,
     check_requested: Once,
+    /// Set when its name may belong to an intact replacement.
+    is_retired: AtomicBool,
 }
 
 /// The end of a file, as it was on first use.
@@ -61,6 +64,7 @@ impl TableFile {
             findings: Findings::default(),
             end: OnceLock::new(),
             check_requested: Once::new(),
+            is_retired: AtomicBool::new(false),
         })
     }
 
@@ -78,7 +82,9 @@ impl TableFile {
         let end = self.end()?;
         let raw = self.read_block_with(kind, at, &|buffer| self.read_at(at.offset, buffer))?;
         if end.needed_digest.is_some() && !self.findings.has_checksums() {
-            self.request_digest_check();
+            if !self.is_small() {
+                self.request_digest_check();
+            }
             self.check_same_stamp(end)?;
         }
         Ok(raw)
@@ -146,16 +152,26 @@ impl TableFile {
         self.bytes - FOOTER_BYTES as u64
     }
 
+    pub fn retire(&self) {
+        self.is_retired.store(true, Ordering::Relaxed);
+    }
+
     /// Reports the file as damaged.
+    pub fn report(&self) {
+        if !self.is_retired.load(Ordering::Relaxed) {
+            self.files.reports().add(&self.path);
+        }
+    }
+
     pub fn damaged(&self, offset: u64, what: impl Into<String>) -> ReadError {
-        self.files.reports().add(&self.path);
+        self.report();
         ReadError::damaged(&self.path, offset, what)
     }
 
     pub fn io(&self, offset: u64, source: io::Error) -> ReadError {
         let error = ReadError::io(&self.path, offset, source);
         if matches!(error, ReadError::Damaged { .. }) {
-            self.files.reports().add(&self.path);
+            self.report();
         }
         error
     }
@@ -186,7 +202,9 @@ impl TableFile {
             self.check_positions(&end.footer)?;
             if self.is_small() {
                 let mut check = DigestCheck::new(self, &end)?;
-                blocking::run(|| while check.advance() {});
+                if !blocking::run(|| check.try_to_finish()) {
+                    self.request_digest_check();
+                }
                 self.refuse_other_file()?;
             } else if self.kind == Kind::Run {
                 // Record files wait for a read of a block, because some calls read the footers of all.
@@ -202,7 +220,7 @@ impl TableFile {
     }
 
     /// Whether a read can wait until the whole file is read.
-    const fn is_small(&self) -> bool {
+    pub const fn is_small(&self) -> bool {
         match self.kind {
             Kind::Records => self.bytes <= limits::UNSTAMPED_RECORDS_CHECK_BYTES_MAX,
             Kind::Run => self.bytes <= limits::UNSTAMPED_RUN_CHECK_BYTES_MAX,
@@ -210,9 +228,7 @@ impl TableFile {
     }
 
     fn request_digest_check(self: &Arc<Self>) {
-        if !self.is_small() {
-            self.check_requested.call_once(|| self.files.digest_checks().request(self));
-        }
+        self.check_requested.call_once(|| self.files.digest_checks().request(self));
     }
 
     /// Reads the root of a record file, because some reads need only the footer.

@@ -148,8 +148,9 @@ impl TableReader {
         Ok(())
     }
 
-    /// Removes the blocks of the file from the cache.
-    pub fn evict(&self) {
+    /// The file is replaced or removed. Its blocks leave the cache, and its damage is no longer reported.
+    pub fn retire(&self) {
+        self.file.retire();
         self.release_filter();
         self.cache().evict(self.file.number);
     }

@@ -28,6 +28,8 @@ pub(in super::super) struct Scan {
     offset: u64,
     /// Bytes that were read ahead, from `offset` on.
     ahead: Bytes,
+    /// The last key of the blocks so far.
+    last_key: Option<Bytes>,
     /// The current block.
     entries: Option<Entries>,
     /// The index of the current entry in the block.
@@ -78,6 +80,7 @@ impl Scan {
             proof,
             offset: 0,
             ahead: Bytes::new(),
+            last_key: None,
             entries: None,
             slot: 0,
             spans: Spans::NONE,
@@ -109,7 +112,13 @@ impl Scan {
         while let Some(block) = self.next_block()? {
             // A valid block of entries has at least one entry.
             if block.header.kind == BlockKind::Entries && !block.raw.is_empty() {
-                return Ok(Some((self.table.parse(block.offset, block.raw)?, block.stored)));
+                let entries = self.table.parse(block.offset, block.raw)?;
+                // A merge would fail at such a key, before the digest can name the damaged file.
+                let previous = self.last_key.replace(entries.shared(entries.len() - 1).0);
+                if previous.is_some_and(|key| &*key >= entries.entry(0).0) {
+                    return Err(self.table.damaged(block.offset, OTHER_FILE));
+                }
+                return Ok(Some((entries, block.stored)));
             }
         }
         Ok(None)

@@ -7,7 +7,8 @@ use ring::digest::{SHA256, digest};
 use super::swapped::{
     FOOTER_BYTES, assert_damaged, files_of, lookalikes, overwrite_blocks, run_key, write_noise,
 };
-use crate::limits::{DIGEST_CHECK_READ_ATTEMPTS, UNSTAMPED_RUN_CHECK_BYTES_MAX};
+use crate::limits::{DIGEST_CHECK_QUICK_ATTEMPTS, UNSTAMPED_RUN_CHECK_BYTES_MAX};
+use crate::storage::block::{self, HEADER_BYTES, Header};
 use crate::storage::volume::Volume as _;
 use crate::storage::{Files, RecordsReader, RunReader, Sealed, names};
 use crate::testing::{Calls, Fault, FaultyVolume};
@@ -143,19 +144,35 @@ fn check_ends_with_the_last_reader() {
 #[test]
 fn failed_read_does_not_skip_the_check() {
     let twins = Twins::new(SMALL);
-    let attempts = u64::from(DIGEST_CHECK_READ_ATTEMPTS);
+    let attempts = u64::from(DIGEST_CHECK_QUICK_ATTEMPTS);
     let open_with_failures = |times| {
         let reader = twins.reader(&twins.own);
         // The first calls open the file, and read its size and its footer.
         twins.disk.fail(Calls::Reads, 3, times, Fault::Eio);
-        reader.len()
+        reader.len().map(|_| reader)
     };
-    open_with_failures(attempts - 1).unwrap();
-    assert!(twins.finish_checks().is_empty());
-    open_with_failures(attempts).unwrap();
-    assert_eq!(twins.finish_checks(), [&*twins.own]);
+    for (times, reports) in [(attempts - 1, 0), (10 * attempts, 0), (u64::MAX, 1)] {
+        let _reader = open_with_failures(times).unwrap();
+        assert_eq!(twins.finish_checks().len(), reports, "{times}");
+    }
     twins.swap();
     assert_damaged(open_with_failures(attempts - 1), &twins.own);
+    let reader = open_with_failures(attempts).unwrap();
+    twins.finish_checks();
+    assert_damaged(reader.len(), &twins.own);
+}
+
+#[test]
+fn scan_returns_no_key_out_of_order() {
+    let twins = Twins::new(LARGE);
+    let contents = twins.disk.contents(&twins.own);
+    let bytes = HEADER_BYTES + Header::read(&contents).unwrap().stored_bytes;
+    let mut first_block = Vec::new();
+    block::copy(&contents[..bytes], bytes as u64, &mut first_block);
+    twins.disk.overwrite(&twins.own, bytes, &first_block);
+    let mut entries = twins.reader(&twins.own).entries().unwrap();
+    entries.next().unwrap().unwrap();
+    assert_damaged(entries.next().unwrap().map(drop), &twins.own);
 }
 
 #[test]

@@ -6,7 +6,8 @@ use super::driven::{self, Model};
 use crate::storage::block::{BlockKind, HEADER_BYTES, Header};
 use crate::storage::volume::Volume as _;
 use crate::storage::{
-    FileMeta, Files, ReadError, RecordsReader, RunReader, RunWriter, Store, StoreError, keys, names,
+    FileMeta, Files, ReadError, RecordsReader, RunReader, RunWriter, Sealed, StoreError, keys,
+    names,
 };
 use crate::testing::{FaultyVolume, Survival};
 
@@ -28,8 +29,8 @@ pub fn lookalikes(folder: &str) -> (FaultyVolume, [FileMeta; 2]) {
     (disk.crash(Survival::Everything), pair.map(FileMeta::clone))
 }
 
-fn look_into_all_files(store: &Store) -> Result<(), ReadError> {
-    for layer in &store.sealed().layers {
+fn look_into_all_files(sealed: &Sealed) -> Result<(), ReadError> {
+    for layer in &sealed.layers {
         layer.run.seek(&[])?;
         layer.record_at_or_after(layer.positions.start)?;
     }
@@ -91,14 +92,19 @@ fn swapped_file_is_refused_fenced_and_repaired() {
             let running = is_in_use.then(|| driven::open(&disk).unwrap());
             disk.overwrite(&file.name, 0, &disk.contents(&other.name));
             let store = running.unwrap_or_else(|| driven::open(&disk).unwrap());
-            assert_damaged(look_into_all_files(&store), &file.name);
+            assert_damaged(look_into_all_files(&store.sealed()), &file.name);
             store.fence_reported();
             assert_eq!(store.fenced(), std::slice::from_ref(file));
 
             let offered = peer.checkpoint().unwrap();
             driven::receive(&peer, &store, &offered).unwrap();
+            let before = store.sealed();
+            look_into_all_files(&before).unwrap_err();
             store.replace_files(&offered, || ()).unwrap();
-            look_into_all_files(&store).unwrap();
+            look_into_all_files(&before).unwrap_err();
+            store.fence_reported();
+            assert_eq!(store.fenced(), [], "the damage was that of the replaced file");
+            look_into_all_files(&store.sealed()).unwrap();
         }
     }
 }

@@ -235,7 +235,7 @@ fn resident_filter_takes_half_of_the_cache() {
         assert!(absent == expected && absent.len() > 1_900);
         assert_eq!(cache.has_room_for_filters(), is_resident);
         assert!(cache.bytes() <= capacity && (cache.bytes() > 0) == (capacity > 0));
-        run.evict();
+        run.retire();
         assert_eq!(cache.bytes(), 0);
     }
 }
