@@ -24,6 +24,10 @@ impl DamageReports {
         self.paths.lock().retain(|path| !replaced.contains(path));
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.paths.lock().is_empty()
+    }
+
     pub fn take(&self) -> BTreeSet<String> {
         std::mem::take(&mut self.paths.lock())
     }

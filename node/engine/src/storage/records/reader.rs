@@ -136,6 +136,10 @@ impl RecordsReader {
         self.table.verify()
     }
 
+    pub(crate) fn share(&self) -> Self {
+        Self { table: self.table.share() }
+    }
+
     pub(crate) fn retire(&self) {
         self.table.retire();
     }

@@ -182,6 +182,11 @@ impl RunReader {
         self.table.release_filter();
     }
 
+    pub(crate) fn share(&self) -> Self {
+        let (ids, tallied) = Default::default();
+        Self { table: self.table.share(), ids, tallied }
+    }
+
     pub(crate) fn retire(&self) {
         self.table.retire();
     }

@@ -21,7 +21,10 @@ impl Store {
     /// Fences a damaged file of the state: it is not merged and not sent until it is replaced. It can still
     /// be read, since every block has its own checksum. Returns whether the file is part of the state.
     pub fn fence(&self, name: &str) -> bool {
-        let _no_change = self.shared.changes.lock();
+        self.fence_unchanged(&self.shared.changes.lock(), name)
+    }
+
+    fn fence_unchanged(&self, _no_change: &Changes, name: &str) -> bool {
         let checkpoint = self.checkpoint();
         let mut files = checkpoint.iter().flat_map(|checkpoint| checkpoint.files());
         let Some(file) = files.find(|file| file.name == name) else { return false };
@@ -51,8 +54,14 @@ impl Store {
 
     /// Fences the files that readers have reported as damaged since the last call.
     pub fn fence_reported(&self) {
-        for name in self.shared.files.reports().take() {
-            self.fence(&name);
+        let reports = self.shared.files.reports();
+        if reports.is_empty() {
+            return;
+        }
+        // No file may be replaced between taking its report and fencing it.
+        let no_change = self.shared.changes.lock();
+        for name in reports.take() {
+            self.fence_unchanged(&no_change, &name);
         }
     }
 

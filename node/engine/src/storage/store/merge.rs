@@ -11,8 +11,8 @@ use std::sync::Arc;
 use super::super::checkpoint::{Checkpoint, FileMeta, RecordsMeta, RunMeta};
 use super::super::guard::GuardedVolume;
 use super::super::names;
-use super::super::records::{RecordsJoiner, RecordsReader};
-use super::super::run::{MergedEntries, RunReader, RunWriter};
+use super::super::records::RecordsJoiner;
+use super::super::run::{MergedEntries, RunWriter};
 use super::super::traces::{self, Trace};
 use super::output::Output;
 use super::seal::ENTRIES_BETWEEN_STOP_CHECKS;
@@ -240,7 +240,7 @@ fn join_records(
         let mut missing = positions.end - positions.start;
         let mut snapshot_bytes = 0;
         for meta in join {
-            let reader = RecordsReader::new(&shared.files, &meta.file.name, meta.file.bytes);
+            let reader = shared.records_reader(meta);
             let amount = reader.amount(&meta.positions)?;
             missing = missing.saturating_sub(amount.events);
             snapshot_bytes += amount.snapshot_bytes;
@@ -272,7 +272,7 @@ fn merge_runs(
     }
     let mut missing = 0;
     for run in &plan.runs {
-        let reader = RunReader::new(&shared.files, &run.file.name, run.file.bytes);
+        let reader = shared.run_reader(&run.file);
         missing += reader.missing()?;
     }
     let prefix = names::run_prefix(level, &seals);
@@ -295,7 +295,7 @@ pub(super) fn write_merged<'a>(
         let mut writer = RunWriter::create(volume, path)?;
         let mut sources = Vec::new();
         for run in runs {
-            let reader = RunReader::new(&shared.files, &run.name, run.bytes);
+            let reader = shared.run_reader(run);
             sources.push(reader.entries()?);
         }
         let mut merged = MergedEntries::new(sources)?;

@@ -8,8 +8,8 @@ use std::ops::Range;
 use twox_hash::XxHash3_64;
 
 use super::super::checkpoint::RecordsMeta;
+use super::super::error::ReadError;
 use super::super::keys::{self, Target};
-use super::super::records::RecordsReader;
 use super::seal::ENTRIES_BETWEEN_STOP_CHECKS;
 use super::{Shared, StoreError};
 
@@ -70,7 +70,7 @@ pub(super) fn split<'a>(
     let mut parts = Vec::new();
     let (mut part, mut in_part) = (Vec::new(), 0);
     for meta in records {
-        let reader = RecordsReader::new(&shared.files, &meta.file.name, meta.file.bytes);
+        let reader = shared.records_reader(meta);
         let length = meta.positions.end - meta.positions.start;
         let needed = if reader.events(&meta.positions)? == length { 0 } else { length };
         if needed > 0 && in_part > 0 && in_part + needed > positions_max {
@@ -95,7 +95,7 @@ impl PresentEvents {
     ) -> Result<Self, StoreError> {
         let mut present = Self { start, is_first, files: Vec::with_capacity(records.len()) };
         for meta in records {
-            let reader = RecordsReader::new(&shared.files, &meta.file.name, meta.file.bytes);
+            let reader = shared.records_reader(meta);
             let positions = meta.positions.clone();
             let length = positions.end - positions.start;
             if reader.events(&positions)? == length {
@@ -109,6 +109,10 @@ impl PresentEvents {
                     shared.check_running()?;
                 }
                 let stored = stored?;
+                if stored.end_position() > positions.end {
+                    let what = "a record ends behind the positions of the file";
+                    return Err(ReadError::damaged(reader.path(), 0, what).into());
+                }
                 if stored.removed > 0 {
                     shortened.set(stored.first_position - positions.start);
                     for event in stored.record.events() {

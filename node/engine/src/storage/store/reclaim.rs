@@ -117,7 +117,7 @@ impl Store {
         let Some(meta) = files.find(|meta| meta.file.name == name) else {
             return Ok(Reclaimed::default());
         };
-        let reader = RecordsReader::new(&shared.files, name, meta.file.bytes);
+        let reader = shared.records_reader(meta);
         let (removed, events) = count_removed(shared, &reader, removed_part)?;
         let whole = reader.amount(&meta.positions)?;
         // The footers of files from older programs do not count missing events.
@@ -215,10 +215,10 @@ impl Store {
             .collect();
         let mut events = 0;
         for records in &records {
-            let reader = RecordsReader::new(&shared.files, &records.file.name, records.file.bytes);
+            let reader = shared.records_reader(records);
             events += reader.events(&records.positions)?;
         }
-        let reader = RunReader::new(&shared.files, name, meta.file.bytes);
+        let reader = shared.run_reader(&meta.file);
         let positions = meta.positions.end - meta.positions.start;
         let indexed = positions.saturating_sub(reader.missing()?);
         if !share.is_reached(indexed.saturating_sub(events), indexed) {

@@ -3,11 +3,12 @@
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 
-use super::super::checkpoint::{Checkpoint, FileMeta};
+use super::super::checkpoint::{Checkpoint, FileMeta, RecordsMeta};
 use super::super::files::Files;
 use super::super::records::RecordsReader;
 use super::super::run::RunReader;
 use super::super::sealed::{Sealed, SealedLayer, SealedRecords};
+use super::Shared;
 
 #[derive(Debug, Clone)]
 pub(super) struct View {
@@ -67,5 +68,27 @@ impl View {
             }
         }
         Self { checkpoint, sealed: Arc::new(sealed) }
+    }
+}
+
+/// Readers for merges and reclaims. They share a file with the view, if that has it, but do not prevent its removal.
+impl Shared {
+    pub(super) fn run_reader(&self, file: &FileMeta) -> RunReader {
+        let sealed = Arc::clone(&self.view.read().sealed);
+        match sealed.runs().find(|run| run.path() == file.name) {
+            Some(run) => run.share(),
+            None => RunReader::new(&self.files, &file.name, file.bytes),
+        }
+    }
+
+    pub(super) fn records_reader(&self, meta: &RecordsMeta) -> RecordsReader {
+        let sealed = Arc::clone(&self.view.read().sealed);
+        let start = meta.positions.start;
+        let layer = sealed.layers.iter().find(|layer| layer.positions.contains(&start));
+        let files = layer.map_or(&[][..], |layer| &layer.records);
+        match files.get(files.partition_point(|file| file.positions.start < start)) {
+            Some(file) if file.reader.path() == meta.file.name => file.reader.share(),
+            _ => RecordsReader::new(&self.files, &meta.file.name, meta.file.bytes),
+        }
     }
 }

@@ -115,7 +115,7 @@ impl DigestCheck {
 
     /// Reads the next [`DIGEST_CHECK_STEP_BYTES`]. Returns `false` if the check has ended, or nobody reads the file any more.
     pub fn advance(&mut self) -> bool {
-        if Arc::strong_count(self.scan.table()) == 1 {
+        if Arc::strong_count(self.scan.table()) == 1 || self.scan.table().is_retired() {
             return false;
         }
         self.read_step().unwrap_or_else(|error| {

@@ -156,9 +156,13 @@ impl TableFile {
         self.is_retired.store(true, Ordering::Relaxed);
     }
 
+    pub fn is_retired(&self) -> bool {
+        self.is_retired.load(Ordering::Relaxed)
+    }
+
     /// Reports the file as damaged.
     pub fn report(&self) {
-        if !self.is_retired.load(Ordering::Relaxed) {
+        if !self.is_retired() {
             self.files.reports().add(&self.path);
         }
     }

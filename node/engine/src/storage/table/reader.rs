@@ -45,6 +45,11 @@ impl TableReader {
         Self { file: TableFile::new(files, path, kind, bytes), bytes, filter: RwLock::default() }
     }
 
+    /// Another reader of the open file. What either learns about the file holds for both.
+    pub fn share(&self) -> Self {
+        Self { file: Arc::clone(&self.file), bytes: self.bytes, filter: RwLock::default() }
+    }
+
     pub fn path(&self) -> &str {
         &self.file.path
     }

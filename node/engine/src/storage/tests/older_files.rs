@@ -90,10 +90,12 @@ fn large_run_is_refused_after_background_check() {
 #[test]
 fn scan_of_large_run_checks_its_digest() {
     let twins = Twins::new(LARGE);
-    let scan = || twins.reader(&twins.own).entries()?.try_for_each(|entry| entry.map(drop));
+    let reader = twins.reader(&twins.own);
+    let scan = || reader.share().entries()?.try_for_each(|entry| entry.map(drop));
     scan().unwrap();
     twins.swap();
     assert_damaged(scan(), &twins.own);
+    assert_damaged(reader.get(&run_key(0)), &twins.own);
 }
 
 #[test]
