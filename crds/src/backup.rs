@@ -167,7 +167,7 @@ pub struct RestoreFrom {
     #[schemars(schema_with = "schema::position")]
     pub position: Option<u64>,
 
-    /// Use the newest point that has no event later than this time.
+    /// Use the newest point that has no change later than this time. `status.restored.notices` names any difference.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub time: Option<Time>,
@@ -207,6 +207,9 @@ pub struct RestoredPoint {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub last_event: Option<Time>,
+    /// How it differs from the requested state, for example by missing events before `restoreFrom.time`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub notices: Vec<String>,
 }
 
 /// The Secrets whose keys become the environment of a store's nodes, without duplicates. If two Secrets have the same

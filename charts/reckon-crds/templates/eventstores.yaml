@@ -942,7 +942,9 @@ spec:
                     minimum: 0.0
                     type: integer
                   time:
-                    description: Use the newest point that has no event later than this time.
+                    description: >-
+                      Use the newest point that has no change later than this time.
+                      `status.restored.notices` names any difference.
                     format: date-time
                     type: string
                   url:
@@ -1787,7 +1789,9 @@ spec:
                         minimum: 0.0
                         type: integer
                       time:
-                        description: Use the newest point that has no event later than this time.
+                        description: >-
+                          Use the newest point that has no change later than this time.
+                          `status.restored.notices` names any difference.
                         format: date-time
                         type: string
                       url:
@@ -2198,6 +2202,13 @@ spec:
                     description: "The time of its last event. Absent: it has none."
                     format: date-time
                     type: string
+                  notices:
+                    description: >-
+                      How it differs from the requested state, for example by missing events before
+                      `restoreFrom.time`.
+                    items:
+                      type: string
+                    type: array
                   position:
                     description: It has every position below this one.
                     format: int64

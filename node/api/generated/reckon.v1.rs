@@ -5947,6 +5947,8 @@ pub struct OriginStatus {
     pub position: u64,
     #[prost(uint64, tag = "4")]
     pub last_event_us: u64,
+    #[prost(string, repeated, tag = "5")]
+    pub notices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 /// A node that follows the backups of another store, its source.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -7801,7 +7803,8 @@ pub mod restore_request {
         /// The newest point that has no event at this position or above.
         #[prost(uint64, tag = "3")]
         Position(u64),
-        /// The newest point that has no event later than this time, in microseconds since 1970 UTC.
+        /// The newest point that has no change later than this time, in microseconds since 1970 UTC. Before the first
+        /// one, as with the preserved times of imported events: the newest that has no later event.
         #[prost(uint64, tag = "4")]
         TimeUs(u64),
         #[prost(string, tag = "5")]
@@ -7846,6 +7849,24 @@ pub struct RestoredStore {
     /// As in `Backup`: the store needs the archive URL of its origin.
     #[prost(bool, tag = "8")]
     pub uses_archives: bool,
+    /// How the point differs from the requested state, in sentences for people. Empty: it lacks no requested event.
+    #[prost(string, repeated, tag = "9")]
+    pub notices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlanRestoreRequest {
+    /// `cluster_id` is optional. `volume_id` and `activate` have no effect.
+    #[prost(message, optional, tag = "1")]
+    pub restore: ::core::option::Option<RestoreRequest>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PlanRestoreResponse {
+    /// Its `bytes` include the backup and the increments before it.
+    #[prost(message, optional, tag = "1")]
+    pub point: ::core::option::Option<Backup>,
+    /// As in RestoredStore.
+    #[prost(string, repeated, tag = "2")]
+    pub notices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct FollowBackupsRequest {
@@ -8162,6 +8183,25 @@ pub mod backups_client {
                 )
                 .await
         }
+        /// Returns the point that Restore would select, and checks its chain and its keys. It changes nothing, so any node
+        /// answers. Only Verify reads the files.
+        pub async fn plan_restore(
+            &mut self,
+            request: impl tonic::IntoRequest<super::PlanRestoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PlanRestoreResponse>,
+            tonic::Status,
+        > {
+            let request = request.into_request().map(crate::calls::codec::outgoing);
+            crate::calls::client::decode(
+                crate::calls::client::unary(
+                        &mut self.inner,
+                        request,
+                        "/reckon.v1.Backups/PlanRestore",
+                    )
+                    .await?,
+            )
+        }
         /// Makes an empty node a standby. It follows the newest point of another store, also after restarts, and serves no
         /// clients. The call checks the location, that point and the master keys; Status shows the progress.
         pub async fn follow_backups(
@@ -8287,6 +8327,15 @@ pub mod backups_server {
             &self,
             request: tonic::Request<super::RestoreRequest>,
         ) -> std::result::Result<tonic::Response<Self::RestoreStream>, tonic::Status>;
+        /// Returns the point that Restore would select, and checks its chain and its keys. It changes nothing, so any node
+        /// answers. Only Verify reads the files.
+        async fn plan_restore(
+            &self,
+            request: tonic::Request<super::PlanRestoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::PlanRestoreResponse>,
+            tonic::Status,
+        >;
         /// Makes an empty node a standby. It follows the newest point of another store, also after restarts, and serves no
         /// clients. The call checks the location, that point and the master keys; Status shows the progress.
         async fn follow_backups(
@@ -8421,6 +8470,9 @@ pub mod backups_server {
                             &self.inner,
                             |it, req| T::restore(it, req),
                         )
+                }
+                "/reckon.v1.Backups/PlanRestore" => {
+                    settings.unary(req, &self.inner, |it, req| T::plan_restore(it, req))
                 }
                 "/reckon.v1.Backups/FollowBackups" => {
                     settings

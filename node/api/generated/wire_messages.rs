@@ -184,6 +184,8 @@ crate::wire_messages! {
     MemoryStatsResponse,
     OverviewRequest,
     OverviewResponse,
+    PlanRestoreRequest,
+    PlanRestoreResponse,
     ProbeNowRequest,
     ProbeNowResponse,
     ProbeRequest,

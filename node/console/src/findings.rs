@@ -150,7 +150,6 @@ fn of_continuous_backup(backup: &v1::ContinuousBackupStatus) -> Option<Finding> 
 }
 
 fn of_standby(standby: &v1::StandbyStatus, now_us: u64) -> Option<Finding> {
-    let silent_ms = now_us.saturating_sub(standby.source_seen_us) / 1000;
     if !standby.error.is_empty() {
         Some(Finding::bad(
             "standby",
@@ -164,7 +163,7 @@ fn of_standby(standby: &v1::StandbyStatus, now_us: u64) -> Option<Finding> {
                 standby.position
             ),
         ))
-    } else if standby.source_seen_us > 0 && silent_ms > limits::SOURCE_SILENCE_MS_MAX {
+    } else if let Some(silent_ms) = standby.source_silence_ms(now_us) {
         Some(Finding::warning(
             "standby",
             format!("The source has not written to the location for {}.", duration(silent_ms)),

@@ -47,8 +47,6 @@ pub const FINDINGS_MAX: usize = 10;
 pub const DISK_PERCENT_MAX: u64 = 90;
 pub const BACKUP_LAG_MS_MAX: u64 = 60_000;
 pub const CERTIFICATE_REST_US_MIN: u64 = 3_600_000_000;
-/// An idle source writes to its location once a minute.
-pub const SOURCE_SILENCE_MS_MAX: u64 = 180_000;
 
 pub const SNAPSHOT_ROWS: u32 = 10;
 /// The list by last change lets the store skip this many streams, each with at least that many events on a page.

@@ -143,6 +143,8 @@ pub const GROUP_COMMAND_HEADER_BYTES: usize = 4;
 /// Largest block of a sealed file before compression, in bytes. It bounds the memory that a damaged length
 /// can allocate. A record fits one block, and the events that one append adds to one stream are one record.
 pub const BLOCK_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
+/// The seals for which a member remembers the times of the changes.
+pub const DATED_SEALS_MAX: usize = 4_096;
 /// The number of runs, and of record files, that a start compares with their names.
 pub const START_CHECK_FILES_MAX: usize = 128;
 /// A run of release 0.2.4 or older is compared with its digest on first use, if it has at most so many bytes.

@@ -161,6 +161,7 @@ fn restored(observed: &Observed) -> Option<RestoredPoint> {
         backup_id: origin.backup_id,
         position: origin.position,
         last_event: event_time(origin.last_event_us),
+        notices: origin.notices,
     })
 }
 

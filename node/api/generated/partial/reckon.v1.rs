@@ -919,6 +919,15 @@ pub mod backups_server {
         > {
             Err(tonic::Status::unimplemented("Not yet implemented"))
         }
+        async fn plan_restore(
+            &self,
+            request: tonic::Request<crate::v1::PlanRestoreRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::PlanRestoreResponse>,
+            tonic::Status,
+        > {
+            Err(tonic::Status::unimplemented("Not yet implemented"))
+        }
         async fn follow_backups(
             &self,
             request: tonic::Request<crate::v1::FollowBackupsRequest>,
@@ -1048,6 +1057,9 @@ pub mod backups_server {
                             &self.inner,
                             |it, req| T::restore(it, req),
                         )
+                }
+                "/reckon.v1.Backups/PlanRestore" => {
+                    settings.unary(req, &self.inner, |it, req| T::plan_restore(it, req))
                 }
                 "/reckon.v1.Backups/FollowBackups" => {
                     settings

@@ -12,6 +12,17 @@ use super::error::Error;
 use super::{Client, backups};
 use crate::{Reason, v1};
 
+impl v1::StandbyStatus {
+    /// A source counts as silent after this time without a sign of life. An idle one writes once a minute.
+    pub const SOURCE_SILENCE_MS_MAX: u64 = 180_000;
+
+    /// For how long the source has been silent, in milliseconds; `None` if it is not.
+    pub fn source_silence_ms(&self, now_us: u64) -> Option<u64> {
+        let silence_ms = now_us.saturating_sub(self.source_seen_us) / 1_000;
+        (self.source_seen_us > 0 && silence_ms > Self::SOURCE_SILENCE_MS_MAX).then_some(silence_ms)
+    }
+}
+
 /// A report about a long call.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Step<T> {
@@ -29,12 +40,14 @@ calls! { backups;
     call_long list_backups = list(ListBackupsRequest) -> ListBackupsResponse;
     /// Deletes the backups that the request does not keep, and the files that no other backup uses. If the first answer
     /// is lost, the retry reports only what was left to delete.
-    call_long prune_backups = prune(PruneBackupsRequest) -> PruneBackupsResponse;
+    call_while_advancing prune_backups = prune(PruneBackupsRequest) -> PruneBackupsResponse;
+    /// Returns the point that a restore would select, and what it lacks. Changes nothing.
+    call_while_advancing plan_restore = plan_restore(PlanRestoreRequest) -> PlanRestoreResponse;
     /// Declares that this store has replaced the one that it was copied from, and makes it the owner of its backups.
     call_long take_over_backups = take_over(TakeOverRequest) -> TakeOverResponse;
     /// Deletes one backup, and the files that no other backup uses. If the first answer is lost, the retry may fail
     /// because the backup does not exist any more.
-    call_long delete_backup = delete(DeleteBackupRequest) -> DeleteBackupResponse;
+    call_while_advancing delete_backup = delete(DeleteBackupRequest) -> DeleteBackupResponse;
 }
 
 /// Defines methods of the client for long calls.

@@ -9,7 +9,8 @@ pub struct Options {
     /// Kubernetes Service.
     pub endpoints: Vec<String>,
     /// The maximum duration of a call with all its attempts. For a read or count: the maximum time without a
-    /// message. The value [`Self::DEADLINE_DEFAULT`] does not end an aggregation that advances.
+    /// message. The value [`Self::DEADLINE_DEFAULT`] does not end an aggregation, a prune, a deletion of a backup or the
+    /// plan of a restore.
     pub deadline: Duration,
     /// The timeout of one attempt. The server receives it too. A request gets 1 s more for each 100 kB, and the timeout
     /// of a call doubles each time that it passes.

@@ -1364,7 +1364,8 @@ type RestoreRequest_Position struct {
 }
 
 type RestoreRequest_TimeUs struct {
-	// The newest point that has no event later than this time, in microseconds since 1970 UTC.
+	// The newest point that has no change later than this time, in microseconds since 1970 UTC. Before the first
+	// one, as with the preserved times of imported events: the newest that has no later event.
 	TimeUs uint64 `protobuf:"varint,4,opt,name=time_us,json=timeUs,proto3,oneof"`
 }
 
@@ -1474,7 +1475,9 @@ type RestoredStore struct {
 	// The time of the last restored event, in microseconds since 1970 UTC. 0: the backup has no events.
 	LastEventUs uint64 `protobuf:"varint,7,opt,name=last_event_us,json=lastEventUs,proto3" json:"last_event_us,omitempty"`
 	// As in `Backup`: the store needs the archive URL of its origin.
-	UsesArchives  bool `protobuf:"varint,8,opt,name=uses_archives,json=usesArchives,proto3" json:"uses_archives,omitempty"`
+	UsesArchives bool `protobuf:"varint,8,opt,name=uses_archives,json=usesArchives,proto3" json:"uses_archives,omitempty"`
+	// How the point differs from the requested state, in sentences for people. Empty: it lacks no requested event.
+	Notices       []string `protobuf:"bytes,9,rep,name=notices,proto3" json:"notices,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1565,6 +1568,112 @@ func (x *RestoredStore) GetUsesArchives() bool {
 	return false
 }
 
+func (x *RestoredStore) GetNotices() []string {
+	if x != nil {
+		return x.Notices
+	}
+	return nil
+}
+
+type PlanRestoreRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// `cluster_id` is optional. `volume_id` and `activate` have no effect.
+	Restore       *RestoreRequest `protobuf:"bytes,1,opt,name=restore,proto3" json:"restore,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanRestoreRequest) Reset() {
+	*x = PlanRestoreRequest{}
+	mi := &file_reckon_v1_backup_proto_msgTypes[19]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanRestoreRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanRestoreRequest) ProtoMessage() {}
+
+func (x *PlanRestoreRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_backup_proto_msgTypes[19]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanRestoreRequest.ProtoReflect.Descriptor instead.
+func (*PlanRestoreRequest) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{19}
+}
+
+func (x *PlanRestoreRequest) GetRestore() *RestoreRequest {
+	if x != nil {
+		return x.Restore
+	}
+	return nil
+}
+
+type PlanRestoreResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Its `bytes` include the backup and the increments before it.
+	Point *Backup `protobuf:"bytes,1,opt,name=point,proto3" json:"point,omitempty"`
+	// As in RestoredStore.
+	Notices       []string `protobuf:"bytes,2,rep,name=notices,proto3" json:"notices,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PlanRestoreResponse) Reset() {
+	*x = PlanRestoreResponse{}
+	mi := &file_reckon_v1_backup_proto_msgTypes[20]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PlanRestoreResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PlanRestoreResponse) ProtoMessage() {}
+
+func (x *PlanRestoreResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_backup_proto_msgTypes[20]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PlanRestoreResponse.ProtoReflect.Descriptor instead.
+func (*PlanRestoreResponse) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{20}
+}
+
+func (x *PlanRestoreResponse) GetPoint() *Backup {
+	if x != nil {
+		return x.Point
+	}
+	return nil
+}
+
+func (x *PlanRestoreResponse) GetNotices() []string {
+	if x != nil {
+		return x.Notices
+	}
+	return nil
+}
+
 type FollowBackupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The fields are as in RestoreRequest. A standby accepts another URL for the same source, and until its promotion
@@ -1579,7 +1688,7 @@ type FollowBackupsRequest struct {
 
 func (x *FollowBackupsRequest) Reset() {
 	*x = FollowBackupsRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[19]
+	mi := &file_reckon_v1_backup_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1591,7 +1700,7 @@ func (x *FollowBackupsRequest) String() string {
 func (*FollowBackupsRequest) ProtoMessage() {}
 
 func (x *FollowBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[19]
+	mi := &file_reckon_v1_backup_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1604,7 +1713,7 @@ func (x *FollowBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowBackupsRequest.ProtoReflect.Descriptor instead.
 func (*FollowBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{19}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FollowBackupsRequest) GetUrl() string {
@@ -1644,7 +1753,7 @@ type FollowBackupsResponse struct {
 
 func (x *FollowBackupsResponse) Reset() {
 	*x = FollowBackupsResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[20]
+	mi := &file_reckon_v1_backup_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1656,7 +1765,7 @@ func (x *FollowBackupsResponse) String() string {
 func (*FollowBackupsResponse) ProtoMessage() {}
 
 func (x *FollowBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[20]
+	mi := &file_reckon_v1_backup_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1669,7 +1778,7 @@ func (x *FollowBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowBackupsResponse.ProtoReflect.Descriptor instead.
 func (*FollowBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{20}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *FollowBackupsResponse) GetStandby() *StandbyStatus {
@@ -1695,7 +1804,7 @@ type PromoteStandbyRequest struct {
 
 func (x *PromoteStandbyRequest) Reset() {
 	*x = PromoteStandbyRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[21]
+	mi := &file_reckon_v1_backup_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1707,7 +1816,7 @@ func (x *PromoteStandbyRequest) String() string {
 func (*PromoteStandbyRequest) ProtoMessage() {}
 
 func (x *PromoteStandbyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[21]
+	mi := &file_reckon_v1_backup_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1720,7 +1829,7 @@ func (x *PromoteStandbyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteStandbyRequest.ProtoReflect.Descriptor instead.
 func (*PromoteStandbyRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{21}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PromoteStandbyRequest) GetVolumeId() string {
@@ -1764,7 +1873,7 @@ type PromoteStandbyResponse struct {
 
 func (x *PromoteStandbyResponse) Reset() {
 	*x = PromoteStandbyResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[22]
+	mi := &file_reckon_v1_backup_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1776,7 +1885,7 @@ func (x *PromoteStandbyResponse) String() string {
 func (*PromoteStandbyResponse) ProtoMessage() {}
 
 func (x *PromoteStandbyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[22]
+	mi := &file_reckon_v1_backup_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1789,7 +1898,7 @@ func (x *PromoteStandbyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteStandbyResponse.ProtoReflect.Descriptor instead.
 func (*PromoteStandbyResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{22}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *PromoteStandbyResponse) GetState() isPromoteStandbyResponse_State {
@@ -1848,7 +1957,7 @@ type PromotedStore struct {
 
 func (x *PromotedStore) Reset() {
 	*x = PromotedStore{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[23]
+	mi := &file_reckon_v1_backup_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1860,7 +1969,7 @@ func (x *PromotedStore) String() string {
 func (*PromotedStore) ProtoMessage() {}
 
 func (x *PromotedStore) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[23]
+	mi := &file_reckon_v1_backup_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1873,7 +1982,7 @@ func (x *PromotedStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromotedStore.ProtoReflect.Descriptor instead.
 func (*PromotedStore) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{23}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *PromotedStore) GetStore() *RestoredStore {
@@ -2013,7 +2122,7 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\x0fRestoreResponse\x127\n" +
 	"\bprogress\x18\x01 \x01(\v2\x19.reckon.v1.BackupProgressH\x00R\bprogress\x126\n" +
 	"\brestored\x18\x02 \x01(\v2\x18.reckon.v1.RestoredStoreH\x00R\brestoredB\t\n" +
-	"\amessage\"\x87\x02\n" +
+	"\amessage\"\xa1\x02\n" +
 	"\rRestoredStore\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x1d\n" +
 	"\n" +
@@ -2023,7 +2132,13 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\tbackup_id\x18\x05 \x01(\tR\bbackupId\x12\x1a\n" +
 	"\bposition\x18\x06 \x01(\x04R\bposition\x12\"\n" +
 	"\rlast_event_us\x18\a \x01(\x04R\vlastEventUs\x12#\n" +
-	"\ruses_archives\x18\b \x01(\bR\fusesArchives\"\x8c\x01\n" +
+	"\ruses_archives\x18\b \x01(\bR\fusesArchives\x12\x18\n" +
+	"\anotices\x18\t \x03(\tR\anotices\"I\n" +
+	"\x12PlanRestoreRequest\x123\n" +
+	"\arestore\x18\x01 \x01(\v2\x19.reckon.v1.RestoreRequestR\arestore\"X\n" +
+	"\x13PlanRestoreResponse\x12'\n" +
+	"\x05point\x18\x01 \x01(\v2\x11.reckon.v1.BackupR\x05point\x12\x18\n" +
+	"\anotices\x18\x02 \x03(\tR\anotices\"\x8c\x01\n" +
 	"\x14FollowBackupsRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12&\n" +
 	"\x0ffrom_cluster_id\x18\x02 \x01(\tR\rfromClusterId\x12\x1d\n" +
@@ -2049,7 +2164,7 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\fVerification\x12\x1c\n" +
 	"\x18VERIFICATION_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15VERIFICATION_CONTENTS\x10\x01\x12\x16\n" +
-	"\x12VERIFICATION_SIZES\x10\x022\xfa\x06\n" +
+	"\x12VERIFICATION_SIZES\x10\x022\xd9\a\n" +
 	"\aBackups\x12b\n" +
 	"\x06Create\x12\x1e.reckon.v1.CreateBackupRequest\x1a\x1f.reckon.v1.CreateBackupResponse\"\x15\xb2\x85\x1c\rbackup/create\xb8\x85\x1c\x010\x01\x12V\n" +
 	"\x04List\x12\x1d.reckon.v1.ListBackupsRequest\x1a\x1e.reckon.v1.ListBackupsResponse\"\x0f\xb2\x85\x1c\vbackup/read\x12`\n" +
@@ -2057,7 +2172,8 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\x06Delete\x12\x1e.reckon.v1.DeleteBackupRequest\x1a\x1f.reckon.v1.DeleteBackupResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12_\n" +
 	"\x05Prune\x12\x1e.reckon.v1.PruneBackupsRequest\x1a\x1f.reckon.v1.PruneBackupsResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Z\n" +
 	"\bTakeOver\x12\x1a.reckon.v1.TakeOverRequest\x1a\x1b.reckon.v1.TakeOverResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Y\n" +
-	"\aRestore\x12\x19.reckon.v1.RestoreRequest\x1a\x1a.reckon.v1.RestoreResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x010\x01\x12i\n" +
+	"\aRestore\x12\x19.reckon.v1.RestoreRequest\x1a\x1a.reckon.v1.RestoreResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x010\x01\x12]\n" +
+	"\vPlanRestore\x12\x1d.reckon.v1.PlanRestoreRequest\x1a\x1e.reckon.v1.PlanRestoreResponse\"\x0f\xb2\x85\x1c\vbackup/read\x12i\n" +
 	"\rFollowBackups\x12\x1f.reckon.v1.FollowBackupsRequest\x1a .reckon.v1.FollowBackupsResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01\x12l\n" +
 	"\x0ePromoteStandby\x12 .reckon.v1.PromoteStandbyRequest\x1a!.reckon.v1.PromoteStandbyResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x01B=\n" +
 	"\rdev.reckon.v1B\vBackupProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3"
@@ -2075,7 +2191,7 @@ func file_reckon_v1_backup_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_reckon_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 25)
+var file_reckon_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
 var file_reckon_v1_backup_proto_goTypes = []any{
 	(Verification)(0),              // 0: reckon.v1.Verification
 	(*CreateBackupRequest)(nil),    // 1: reckon.v1.CreateBackupRequest
@@ -2097,13 +2213,15 @@ var file_reckon_v1_backup_proto_goTypes = []any{
 	(*RestoreRequest)(nil),         // 17: reckon.v1.RestoreRequest
 	(*RestoreResponse)(nil),        // 18: reckon.v1.RestoreResponse
 	(*RestoredStore)(nil),          // 19: reckon.v1.RestoredStore
-	(*FollowBackupsRequest)(nil),   // 20: reckon.v1.FollowBackupsRequest
-	(*FollowBackupsResponse)(nil),  // 21: reckon.v1.FollowBackupsResponse
-	(*PromoteStandbyRequest)(nil),  // 22: reckon.v1.PromoteStandbyRequest
-	(*PromoteStandbyResponse)(nil), // 23: reckon.v1.PromoteStandbyResponse
-	(*PromotedStore)(nil),          // 24: reckon.v1.PromotedStore
-	nil,                            // 25: reckon.v1.ListBackupsResponse.UnreadableEntry
-	(*StandbyStatus)(nil),          // 26: reckon.v1.StandbyStatus
+	(*PlanRestoreRequest)(nil),     // 20: reckon.v1.PlanRestoreRequest
+	(*PlanRestoreResponse)(nil),    // 21: reckon.v1.PlanRestoreResponse
+	(*FollowBackupsRequest)(nil),   // 22: reckon.v1.FollowBackupsRequest
+	(*FollowBackupsResponse)(nil),  // 23: reckon.v1.FollowBackupsResponse
+	(*PromoteStandbyRequest)(nil),  // 24: reckon.v1.PromoteStandbyRequest
+	(*PromoteStandbyResponse)(nil), // 25: reckon.v1.PromoteStandbyResponse
+	(*PromotedStore)(nil),          // 26: reckon.v1.PromotedStore
+	nil,                            // 27: reckon.v1.ListBackupsResponse.UnreadableEntry
+	(*StandbyStatus)(nil),          // 28: reckon.v1.StandbyStatus
 }
 var file_reckon_v1_backup_proto_depIdxs = []int32{
 	0,  // 0: reckon.v1.CreateBackupRequest.verification:type_name -> reckon.v1.Verification
@@ -2112,39 +2230,43 @@ var file_reckon_v1_backup_proto_depIdxs = []int32{
 	5,  // 3: reckon.v1.CreatedBackup.backup:type_name -> reckon.v1.Backup
 	6,  // 4: reckon.v1.Backup.increments:type_name -> reckon.v1.Increments
 	5,  // 5: reckon.v1.ListBackupsResponse.backups:type_name -> reckon.v1.Backup
-	25, // 6: reckon.v1.ListBackupsResponse.unreadable:type_name -> reckon.v1.ListBackupsResponse.UnreadableEntry
+	27, // 6: reckon.v1.ListBackupsResponse.unreadable:type_name -> reckon.v1.ListBackupsResponse.UnreadableEntry
 	0,  // 7: reckon.v1.VerifyBackupRequest.verification:type_name -> reckon.v1.Verification
 	3,  // 8: reckon.v1.VerifyBackupResponse.progress:type_name -> reckon.v1.BackupProgress
 	5,  // 9: reckon.v1.VerifyBackupResponse.verified:type_name -> reckon.v1.Backup
 	3,  // 10: reckon.v1.RestoreResponse.progress:type_name -> reckon.v1.BackupProgress
 	19, // 11: reckon.v1.RestoreResponse.restored:type_name -> reckon.v1.RestoredStore
-	26, // 12: reckon.v1.FollowBackupsResponse.standby:type_name -> reckon.v1.StandbyStatus
-	26, // 13: reckon.v1.PromoteStandbyResponse.standby:type_name -> reckon.v1.StandbyStatus
-	24, // 14: reckon.v1.PromoteStandbyResponse.promoted:type_name -> reckon.v1.PromotedStore
-	19, // 15: reckon.v1.PromotedStore.store:type_name -> reckon.v1.RestoredStore
-	1,  // 16: reckon.v1.Backups.Create:input_type -> reckon.v1.CreateBackupRequest
-	7,  // 17: reckon.v1.Backups.List:input_type -> reckon.v1.ListBackupsRequest
-	9,  // 18: reckon.v1.Backups.Verify:input_type -> reckon.v1.VerifyBackupRequest
-	11, // 19: reckon.v1.Backups.Delete:input_type -> reckon.v1.DeleteBackupRequest
-	13, // 20: reckon.v1.Backups.Prune:input_type -> reckon.v1.PruneBackupsRequest
-	15, // 21: reckon.v1.Backups.TakeOver:input_type -> reckon.v1.TakeOverRequest
-	17, // 22: reckon.v1.Backups.Restore:input_type -> reckon.v1.RestoreRequest
-	20, // 23: reckon.v1.Backups.FollowBackups:input_type -> reckon.v1.FollowBackupsRequest
-	22, // 24: reckon.v1.Backups.PromoteStandby:input_type -> reckon.v1.PromoteStandbyRequest
-	2,  // 25: reckon.v1.Backups.Create:output_type -> reckon.v1.CreateBackupResponse
-	8,  // 26: reckon.v1.Backups.List:output_type -> reckon.v1.ListBackupsResponse
-	10, // 27: reckon.v1.Backups.Verify:output_type -> reckon.v1.VerifyBackupResponse
-	12, // 28: reckon.v1.Backups.Delete:output_type -> reckon.v1.DeleteBackupResponse
-	14, // 29: reckon.v1.Backups.Prune:output_type -> reckon.v1.PruneBackupsResponse
-	16, // 30: reckon.v1.Backups.TakeOver:output_type -> reckon.v1.TakeOverResponse
-	18, // 31: reckon.v1.Backups.Restore:output_type -> reckon.v1.RestoreResponse
-	21, // 32: reckon.v1.Backups.FollowBackups:output_type -> reckon.v1.FollowBackupsResponse
-	23, // 33: reckon.v1.Backups.PromoteStandby:output_type -> reckon.v1.PromoteStandbyResponse
-	25, // [25:34] is the sub-list for method output_type
-	16, // [16:25] is the sub-list for method input_type
-	16, // [16:16] is the sub-list for extension type_name
-	16, // [16:16] is the sub-list for extension extendee
-	0,  // [0:16] is the sub-list for field type_name
+	17, // 12: reckon.v1.PlanRestoreRequest.restore:type_name -> reckon.v1.RestoreRequest
+	5,  // 13: reckon.v1.PlanRestoreResponse.point:type_name -> reckon.v1.Backup
+	28, // 14: reckon.v1.FollowBackupsResponse.standby:type_name -> reckon.v1.StandbyStatus
+	28, // 15: reckon.v1.PromoteStandbyResponse.standby:type_name -> reckon.v1.StandbyStatus
+	26, // 16: reckon.v1.PromoteStandbyResponse.promoted:type_name -> reckon.v1.PromotedStore
+	19, // 17: reckon.v1.PromotedStore.store:type_name -> reckon.v1.RestoredStore
+	1,  // 18: reckon.v1.Backups.Create:input_type -> reckon.v1.CreateBackupRequest
+	7,  // 19: reckon.v1.Backups.List:input_type -> reckon.v1.ListBackupsRequest
+	9,  // 20: reckon.v1.Backups.Verify:input_type -> reckon.v1.VerifyBackupRequest
+	11, // 21: reckon.v1.Backups.Delete:input_type -> reckon.v1.DeleteBackupRequest
+	13, // 22: reckon.v1.Backups.Prune:input_type -> reckon.v1.PruneBackupsRequest
+	15, // 23: reckon.v1.Backups.TakeOver:input_type -> reckon.v1.TakeOverRequest
+	17, // 24: reckon.v1.Backups.Restore:input_type -> reckon.v1.RestoreRequest
+	20, // 25: reckon.v1.Backups.PlanRestore:input_type -> reckon.v1.PlanRestoreRequest
+	22, // 26: reckon.v1.Backups.FollowBackups:input_type -> reckon.v1.FollowBackupsRequest
+	24, // 27: reckon.v1.Backups.PromoteStandby:input_type -> reckon.v1.PromoteStandbyRequest
+	2,  // 28: reckon.v1.Backups.Create:output_type -> reckon.v1.CreateBackupResponse
+	8,  // 29: reckon.v1.Backups.List:output_type -> reckon.v1.ListBackupsResponse
+	10, // 30: reckon.v1.Backups.Verify:output_type -> reckon.v1.VerifyBackupResponse
+	12, // 31: reckon.v1.Backups.Delete:output_type -> reckon.v1.DeleteBackupResponse
+	14, // 32: reckon.v1.Backups.Prune:output_type -> reckon.v1.PruneBackupsResponse
+	16, // 33: reckon.v1.Backups.TakeOver:output_type -> reckon.v1.TakeOverResponse
+	18, // 34: reckon.v1.Backups.Restore:output_type -> reckon.v1.RestoreResponse
+	21, // 35: reckon.v1.Backups.PlanRestore:output_type -> reckon.v1.PlanRestoreResponse
+	23, // 36: reckon.v1.Backups.FollowBackups:output_type -> reckon.v1.FollowBackupsResponse
+	25, // 37: reckon.v1.Backups.PromoteStandby:output_type -> reckon.v1.PromoteStandbyResponse
+	28, // [28:38] is the sub-list for method output_type
+	18, // [18:28] is the sub-list for method input_type
+	18, // [18:18] is the sub-list for extension type_name
+	18, // [18:18] is the sub-list for extension extendee
+	0,  // [0:18] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_backup_proto_init() }
@@ -2172,7 +2294,7 @@ func file_reckon_v1_backup_proto_init() {
 		(*RestoreResponse_Progress)(nil),
 		(*RestoreResponse_Restored)(nil),
 	}
-	file_reckon_v1_backup_proto_msgTypes[22].OneofWrappers = []any{
+	file_reckon_v1_backup_proto_msgTypes[24].OneofWrappers = []any{
 		(*PromoteStandbyResponse_Standby)(nil),
 		(*PromoteStandbyResponse_Promoted)(nil),
 	}
@@ -2182,7 +2304,7 @@ func file_reckon_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_backup_proto_rawDesc), len(file_reckon_v1_backup_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   25,
+			NumMessages:   27,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -25,6 +25,7 @@ const (
 	Backups_Prune_FullMethodName          = "/reckon.v1.Backups/Prune"
 	Backups_TakeOver_FullMethodName       = "/reckon.v1.Backups/TakeOver"
 	Backups_Restore_FullMethodName        = "/reckon.v1.Backups/Restore"
+	Backups_PlanRestore_FullMethodName    = "/reckon.v1.Backups/PlanRestore"
 	Backups_FollowBackups_FullMethodName  = "/reckon.v1.Backups/FollowBackups"
 	Backups_PromoteStandby_FullMethodName = "/reckon.v1.Backups/PromoteStandby"
 )
@@ -57,6 +58,9 @@ type BackupsClient interface {
 	// Creates a new store from a backup, with this node as its first member. The node must not belong to a store yet.
 	// Other nodes join the new store like any other store. Repeating the same request succeeds with the same answer.
 	Restore(ctx context.Context, in *RestoreRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[RestoreResponse], error)
+	// Returns the point that Restore would select, and checks its chain and its keys. It changes nothing, so any node
+	// answers. Only Verify reads the files.
+	PlanRestore(ctx context.Context, in *PlanRestoreRequest, opts ...grpc.CallOption) (*PlanRestoreResponse, error)
 	// Makes an empty node a standby. It follows the newest point of another store, also after restarts, and serves no
 	// clients. The call checks the location, that point and the master keys; Status shows the progress.
 	FollowBackups(ctx context.Context, in *FollowBackupsRequest, opts ...grpc.CallOption) (*FollowBackupsResponse, error)
@@ -171,6 +175,16 @@ func (c *backupsClient) Restore(ctx context.Context, in *RestoreRequest, opts ..
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Backups_RestoreClient = grpc.ServerStreamingClient[RestoreResponse]
 
+func (c *backupsClient) PlanRestore(ctx context.Context, in *PlanRestoreRequest, opts ...grpc.CallOption) (*PlanRestoreResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(PlanRestoreResponse)
+	err := c.cc.Invoke(ctx, Backups_PlanRestore_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *backupsClient) FollowBackups(ctx context.Context, in *FollowBackupsRequest, opts ...grpc.CallOption) (*FollowBackupsResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(FollowBackupsResponse)
@@ -219,6 +233,9 @@ type BackupsServer interface {
 	// Creates a new store from a backup, with this node as its first member. The node must not belong to a store yet.
 	// Other nodes join the new store like any other store. Repeating the same request succeeds with the same answer.
 	Restore(*RestoreRequest, grpc.ServerStreamingServer[RestoreResponse]) error
+	// Returns the point that Restore would select, and checks its chain and its keys. It changes nothing, so any node
+	// answers. Only Verify reads the files.
+	PlanRestore(context.Context, *PlanRestoreRequest) (*PlanRestoreResponse, error)
 	// Makes an empty node a standby. It follows the newest point of another store, also after restarts, and serves no
 	// clients. The call checks the location, that point and the master keys; Status shows the progress.
 	FollowBackups(context.Context, *FollowBackupsRequest) (*FollowBackupsResponse, error)
@@ -256,6 +273,9 @@ func (UnimplementedBackupsServer) TakeOver(context.Context, *TakeOverRequest) (*
 }
 func (UnimplementedBackupsServer) Restore(*RestoreRequest, grpc.ServerStreamingServer[RestoreResponse]) error {
 	return status.Error(codes.Unimplemented, "method Restore not implemented")
+}
+func (UnimplementedBackupsServer) PlanRestore(context.Context, *PlanRestoreRequest) (*PlanRestoreResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method PlanRestore not implemented")
 }
 func (UnimplementedBackupsServer) FollowBackups(context.Context, *FollowBackupsRequest) (*FollowBackupsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method FollowBackups not implemented")
@@ -389,6 +409,24 @@ func _Backups_Restore_Handler(srv interface{}, stream grpc.ServerStream) error {
 // This type alias is provided for backwards compatibility with existing code that references the prior non-generic stream type by name.
 type Backups_RestoreServer = grpc.ServerStreamingServer[RestoreResponse]
 
+func _Backups_PlanRestore_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(PlanRestoreRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupsServer).PlanRestore(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Backups_PlanRestore_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupsServer).PlanRestore(ctx, req.(*PlanRestoreRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Backups_FollowBackups_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(FollowBackupsRequest)
 	if err := dec(in); err != nil {
@@ -447,6 +485,10 @@ var Backups_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "TakeOver",
 			Handler:    _Backups_TakeOver_Handler,
+		},
+		{
+			MethodName: "PlanRestore",
+			Handler:    _Backups_PlanRestore_Handler,
 		},
 		{
 			MethodName: "FollowBackups",

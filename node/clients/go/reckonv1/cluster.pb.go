@@ -1156,6 +1156,7 @@ type OriginStatus struct {
 	BackupId      string                 `protobuf:"bytes,2,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
 	Position      uint64                 `protobuf:"varint,3,opt,name=position,proto3" json:"position,omitempty"`
 	LastEventUs   uint64                 `protobuf:"varint,4,opt,name=last_event_us,json=lastEventUs,proto3" json:"last_event_us,omitempty"`
+	Notices       []string               `protobuf:"bytes,5,rep,name=notices,proto3" json:"notices,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1216,6 +1217,13 @@ func (x *OriginStatus) GetLastEventUs() uint64 {
 		return x.LastEventUs
 	}
 	return 0
+}
+
+func (x *OriginStatus) GetNotices() []string {
+	if x != nil {
+		return x.Notices
+	}
+	return nil
 }
 
 // A node that follows the backups of another store, its source.
@@ -4130,12 +4138,13 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x0eBackupAttempts\x12!\n" +
 	"\fsucceeded_us\x18\x01 \x01(\x04R\vsucceededUs\x12\x1b\n" +
 	"\tfailed_us\x18\x02 \x01(\x04R\bfailedUs\x12\x14\n" +
-	"\x05error\x18\x03 \x01(\tR\x05error\"\x93\x01\n" +
+	"\x05error\x18\x03 \x01(\tR\x05error\"\xad\x01\n" +
 	"\fOriginStatus\x12&\n" +
 	"\x0ffrom_cluster_id\x18\x01 \x01(\tR\rfromClusterId\x12\x1b\n" +
 	"\tbackup_id\x18\x02 \x01(\tR\bbackupId\x12\x1a\n" +
 	"\bposition\x18\x03 \x01(\x04R\bposition\x12\"\n" +
-	"\rlast_event_us\x18\x04 \x01(\x04R\vlastEventUs\"\xa3\x03\n" +
+	"\rlast_event_us\x18\x04 \x01(\x04R\vlastEventUs\x12\x18\n" +
+	"\anotices\x18\x05 \x03(\tR\anotices\"\xa3\x03\n" +
 	"\rStandbyStatus\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12&\n" +
 	"\x0ffrom_cluster_id\x18\x02 \x01(\tR\rfromClusterId\x12\x1d\n" +

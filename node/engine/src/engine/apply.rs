@@ -37,6 +37,7 @@ impl Engine {
         self.state.epoch_us = self.state.epoch_us.max(epoch_us);
         let mut outcomes = Vec::with_capacity(commands.len());
         let mut seals = false;
+        let mut changes = false;
         for (index, (command, schema_revision)) in commands.into_iter().enumerate() {
             if let Command::RaiseLevel(level) = command
                 && level > self.level_max
@@ -47,6 +48,7 @@ impl Engine {
             let seal = command == Command::Seal;
             seals |= seal;
             self.changed |= !seal;
+            changes |= !seal;
             match self.apply(command, schema_revision, &ids_in_files) {
                 Ok(outcome) => outcomes.push(outcome),
                 Err(source) => {
@@ -57,6 +59,9 @@ impl Engine {
         }
         if self.state.next_position > position_before {
             self.active.add_record_bytes(group.len());
+        }
+        if changes {
+            self.change_times.record(self.state.seals + 1, self.state.epoch_us);
         }
         if seals {
             self.seal(applied);

@@ -14,6 +14,7 @@ mod append;
 mod apply;
 pub mod archives;
 mod candidates;
+mod change_times;
 mod command;
 mod condition;
 mod definition_notice;
@@ -99,8 +100,8 @@ pub(crate) use select::{all_of, any_of};
 use small_state::SmallState;
 pub(crate) use small_state::level_of_state;
 pub use small_state::{
-    CorruptState, StateSummary, closed_generation, restored_state, with_restore_time,
-    with_retention_of,
+    CorruptState, StateSummary, closed_generation, restored_state, time_of_state,
+    with_restore_time, with_retention_of,
 };
 pub use snapshots::{
     DeletedSnapshots, SNAPSHOTS_STREAM, SaveSnapshot, SnapshotAt, SnapshotChange, SnapshotCommand,
@@ -130,6 +131,7 @@ pub struct Engine {
     /// Whether a command was applied since the last seal, also if it was refused. The log after a seal can be purged
     /// only once there is a newer seal.
     changed: bool,
+    change_times: change_times::ChangeTimes,
     /// Frozen overlays that the sealer has not taken yet.
     sealings: VecDeque<Sealing>,
     /// Set when a group was applied only in part, so that the state differs from the log.
@@ -151,6 +153,7 @@ impl Default for Engine {
             survey: Arc::default(),
             state: SmallState::default(),
             changed: false,
+            change_times: change_times::ChangeTimes::default(),
             sealings: VecDeque::new(),
             poisoned: false,
             level_max: FeatureLevel::NEWEST,

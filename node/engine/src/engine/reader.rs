@@ -163,6 +163,11 @@ impl StateReader {
         self.engine.read().restored_us()
     }
 
+    /// The times of the commands in a recent seal, in microseconds since 1970 UTC. `None`: they are not known here.
+    pub fn change_times_us(&self, seal: u64) -> Option<std::ops::RangeInclusive<u64>> {
+        self.engine.read().change_times.of(seal)
+    }
+
     /// Whether the store still accepts imports with their versions and times. Any other write ends that.
     pub fn accepts_preserved(&self) -> bool {
         let state = &self.engine.read().state;

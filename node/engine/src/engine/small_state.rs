@@ -159,6 +159,14 @@ pub fn with_retention_of(state: &[u8], source: &[u8]) -> Result<Bytes, CorruptSt
     Ok(SmallState { retention, ..SmallState::decode(state)? }.encode())
 }
 
+/// When the state of a checkpoint was sealed, in microseconds since 1970 UTC. Does not decode the rest.
+pub fn time_of_state(state: &[u8]) -> Result<u64, CorruptState> {
+    let mut reader = Reader::new(state);
+    read_level(&mut reader)?;
+    let _next_position = reader.varint()?;
+    Ok(reader.varint()?)
+}
+
 /// The generation of the promotion that has closed a store; `None` if the state is that of an open store.
 pub fn closed_generation(state: &[u8]) -> Result<Option<u64>, CorruptState> {
     Ok(SmallState::decode(state)?.closed_generation)

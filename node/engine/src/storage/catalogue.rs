@@ -49,6 +49,7 @@ const KEY_VOLUME_ID: &str = "volume_id";
 const KEY_IDENTITY: &str = "identity";
 const KEY_CHECKPOINT: &str = "checkpoint";
 const KEY_ORIGIN: &str = "origin";
+const KEY_ORIGIN_NOTICES: &str = "origin_notices";
 const KEY_FENCE: &str = "fence";
 const KEY_RECOVERY: &str = "recovery";
 const KEY_HIGH_WATER: &str = "high_water";
@@ -239,6 +240,7 @@ impl Catalogue {
         let plain = "an identity is plain data";
         let identity_row = serde_json::to_vec(identity).expect(plain);
         let origin_row = serde_json::to_vec(origin).expect(plain);
+        let notices_row = serde_json::to_vec(&origin.notices).expect(plain);
         let rows = Rows {
             identity: Some(identity.clone()),
             checkpoint: Some(Arc::clone(checkpoint)),
@@ -249,6 +251,7 @@ impl Catalogue {
             (KEY_IDENTITY, with_checksum(&identity_row)),
             (KEY_CHECKPOINT, encode_checkpoint(checkpoint)),
             (KEY_ORIGIN, with_checksum(&origin_row)),
+            (KEY_ORIGIN_NOTICES, with_checksum(&notices_row)),
         ];
         self.commit_rows(&mut state, &changed, rows)
     }
@@ -543,9 +546,14 @@ fn read_rows(database: &Database, path: &str) -> Result<Rows, CatalogueError> {
     let identity = checked(KEY_IDENTITY)?
         .map(|row| serde_json::from_slice(&row).map_err(|_| invalid(KEY_IDENTITY)))
         .transpose()?;
+    let notices = checked(KEY_ORIGIN_NOTICES)?
+        .map(|row| serde_json::from_slice(&row).map_err(|_| invalid(KEY_ORIGIN_NOTICES)))
+        .transpose()?
+        .unwrap_or_default();
     let origin = checked(KEY_ORIGIN)?
         .map(|row| serde_json::from_slice(&row).map_err(|_| invalid(KEY_ORIGIN)))
-        .transpose()?;
+        .transpose()?
+        .map(|origin: Origin| Origin { notices, ..origin });
     let fence = checked(KEY_FENCE)?
         .map(|row| serde_json::from_slice(&row).map_err(|_| invalid(KEY_FENCE)))
         .transpose()?

@@ -43,4 +43,7 @@ pub struct Origin {
     pub position: u64,
     /// The time of the last event, in microseconds since 1970 UTC; 0 without events.
     pub last_event_us: u64,
+    /// How the point differs from the requested state. It has a row of its own, because release 0.2.4 refuses new fields.
+    #[serde(skip)]
+    pub notices: Vec<String>,
 }

@@ -6,12 +6,13 @@ use reckon_engine::engine::Incarnation;
 use reckon_engine::engine::keys::{KEY_PAGE_KEYS, Keys};
 use reckon_engine::storage::{Checkpoint, Increment, Sealed, StoreError};
 
-use crate::create::{Source, create_manifest, without_keys};
+use crate::create::{Previous, Source, create_manifest, without_keys};
 use crate::digest;
 use crate::error::BackupError;
 use crate::increments::{Head, IncrementWriter};
 use crate::job::Job;
 use crate::manifest::{File, Manifest};
+use crate::promotion::{Alive, SignOfLife};
 use crate::repository::Folder;
 use crate::restore::fetch_last_checkpoint;
 use crate::select::{Point, choose};
@@ -111,6 +112,13 @@ impl Uploader {
         Ok(has_backup && generation == Some(lineage.generation) && last.len() == self.at_tail.1)
     }
 
+    /// Writes the sign of life of a store that has nothing to upload. `covering_seal` has all its changes up to now.
+    pub async fn report_idle(&self, now_us: u64, covering_seal: u64) -> Result<(), BackupError> {
+        let unchanged_since = (covering_seal == self.tail.seal).then(|| self.at_tail.0.clone());
+        let sign = SignOfLife { time_us: now_us, makes_backup: false };
+        self.folder.write_alive(&Alive { sign, unchanged_since }).await
+    }
+
     /// Uploads the increment from the tail to a later checkpoint, and returns its size in bytes. `digests`: those of
     /// the seals from the tail on, without that of the checkpoint. If there is a key, the location must be registered.
     pub async fn add(
@@ -125,10 +133,11 @@ impl Uploader {
         let increment =
             Increment::after(self.tail.position, &checkpoint, sealed).map_err(StoreError::from)?;
         let encoded = increment.encode();
+        let previous = Previous { seal: self.tail.seal, position: self.tail.position };
         let manifest = Manifest {
             created_us: now_us,
             files: increment.files().map(File::of).collect(),
-            ..create_manifest(&self.source, &checkpoint, &encoded, &keys)?
+            ..create_manifest(&self.source, &checkpoint, &encoded, &keys, Some(previous))?
         };
         let head = Head { manifest, continues: digests.iter().map(|it| digest::hex(it)).collect() };
         let (listed, beginning) = head.encode();

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use futures::future::join_all;
 use reckon_base::limits;
-use reckon_engine::engine::StateSummary;
 use reckon_engine::engine::keys::{Keys, split_keys};
+use reckon_engine::engine::{StateSummary, time_of_state};
 use reckon_engine::storage::{Checkpoint, Identity, Pin, Store};
 
 use crate::digest;
@@ -13,7 +13,7 @@ use crate::error::BackupError;
 use crate::job::{Job, Phase};
 use crate::keys::{KeySource, check_keys};
 use crate::lock::{self, Lock};
-use crate::manifest::{FORMAT_VERSION, File, LastLog, Manifest};
+use crate::manifest::{FORMAT_VERSION, File, FirstChange, FirstEvent, LastLog, Manifest, Times};
 use crate::repository::Folder;
 use crate::upload::{Contents, upload};
 use crate::verify::{Thoroughness, verify_files};
@@ -42,6 +42,13 @@ pub struct Created {
     pub uploaded_files: u64,
 }
 
+/// The point before a new one.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Previous {
+    pub seal: u64,
+    pub position: u64,
+}
+
 /// Backs up the checkpoint that `pin` keeps, to a folder that the store has [claimed](Folder::claim).
 pub async fn create(
     folder: &Folder,
@@ -66,7 +73,8 @@ async fn write(
 ) -> Result<Created, BackupError> {
     let (checkpoint, keys) = &without_keys(checkpoint)?;
     let encoded = checkpoint.encode();
-    let manifest = create_manifest(source, checkpoint, &encoded, keys)?;
+    let previous = last_backup(folder).await?;
+    let manifest = create_manifest(source, checkpoint, &encoded, keys, previous)?;
     if manifest.has_key_pages {
         folder.write_pages(&source.keys, 0, job).await?;
     } else if manifest.needs_keys {
@@ -126,6 +134,13 @@ async fn write(
     Ok(Created { id, manifest, uploaded_bytes, uploaded_files: uploaded.len() as u64 })
 }
 
+async fn last_backup(folder: &Folder) -> Result<Option<Previous>, BackupError> {
+    let Some(id) = folder.ids().await?.pop() else { return Ok(None) };
+    // A damaged backup must not prevent the next one.
+    let last = folder.manifest(&id).await.ok();
+    Ok(last.map(|Manifest { seal, position, .. }| Previous { seal, position }))
+}
+
 /// The digests of the files that the folder lacks, or cannot return.
 async fn find_unusable_files<'a>(
     folder: &Folder,
@@ -171,9 +186,11 @@ pub(super) fn create_manifest(
     checkpoint: &Checkpoint,
     encoded: &[u8],
     keys: &Keys,
+    previous: Option<Previous>,
 ) -> Result<Manifest, BackupError> {
     let summary = StateSummary::of(&checkpoint.state).map_err(unreadable)?;
     let Identity { cluster_id, epoch, node_id, .. } = source.identity.clone();
+    let changes_of = |seal| source.keys.reader.change_times_us(seal);
     Ok(Manifest {
         format_version: FORMAT_VERSION,
         cluster_id,
@@ -192,6 +209,18 @@ pub(super) fn create_manifest(
         last_log: LastLog { term: checkpoint.applied.term, index: checkpoint.applied.index },
         created_us: source.created_us,
         last_event_us: checkpoint.records.last().map_or(0, |last| *last.epochs_us.end()),
+        times: Times {
+            sealed_us: Some(time_of_state(&checkpoint.state).map_err(unreadable)?),
+            changed_us: changes_of(checkpoint.seal).map(|times| *times.end()),
+            first_event: previous
+                .and_then(|it| FirstEvent::at(it.position, &source.store.sealed())),
+            first_change: previous.and_then(|it| {
+                Some(FirstChange {
+                    after_seal: it.seal,
+                    time_us: *changes_of(it.seal + 1)?.start(),
+                })
+            }),
+        },
         digest: digest::hex(&checkpoint.digest),
         checkpoint: File {
             name: "checkpoint".to_owned(),

@@ -57,6 +57,11 @@ impl Job {
         Self { stop, progress, pace: Pace::new(bytes_per_second_max), memory: None }
     }
 
+    /// A job for a short read, without a limit or progress.
+    pub(crate) fn unobserved() -> Self {
+        Self::new(CancellationToken::new(), watch::Sender::default(), u64::MAX)
+    }
+
     /// The same job, which pauses between two files while memory is critical.
     #[must_use]
     pub fn pausing_for(self, memory: watch::Receiver<Pressure>) -> Self {

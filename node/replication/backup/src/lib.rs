@@ -28,6 +28,7 @@ mod prune;
 mod repository;
 mod restore;
 mod select;
+mod timeline;
 mod upload;
 mod verify;
 
@@ -45,6 +46,6 @@ pub use place::NewPlace;
 pub use promotion::{Promotion, SignOfLife};
 pub use prune::{Keep, Removed, delete, prune};
 pub use repository::{Folder, Repository};
-pub use restore::{check_point, fetch};
+pub use restore::{check_fetch, check_point, fetch};
 pub use select::{Point, Selection, choose};
 pub use verify::{Thoroughness, verify};

@@ -1,6 +1,6 @@
 //! The manifest of a backup. It lists the files of the backup by their digests.
 
-use reckon_engine::storage::{Checkpoint, FileMeta};
+use reckon_engine::storage::{Checkpoint, FileMeta, Sealed};
 use serde::{Deserialize, Serialize};
 
 use crate::digest;
@@ -51,12 +51,48 @@ pub struct Manifest {
     pub created_us: u64,
     /// The time of the last event, in microseconds since 1970 UTC; 0 without events.
     pub last_event_us: u64,
+    #[serde(default)]
+    pub times: Times,
     /// The digest of the checkpoint's contents. Members of a store compare it to compare their state.
     pub digest: String,
     /// The encoded checkpoint. It is stored as a file of the backup.
     pub checkpoint: File,
     /// The sealed files.
     pub files: Vec<File>,
+}
+
+/// When the store had the state of a point, in microseconds since 1970 UTC. Releases up to 0.2.4 record none of these.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Times {
+    pub sealed_us: Option<u64>,
+    /// The last change before the seal. `None`: the member has restarted since.
+    pub changed_us: Option<u64>,
+    /// They end the quiet period after the previous increment, or after the previous backup.
+    pub first_event: Option<FirstEvent>,
+    pub first_change: Option<FirstChange>,
+}
+
+/// The first change of any kind that a point adds to an earlier one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FirstChange {
+    pub after_seal: u64,
+    pub time_us: u64,
+}
+
+/// The first event that a point adds to an earlier one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct FirstEvent {
+    pub position: u64,
+    pub time_us: u64,
+}
+
+impl FirstEvent {
+    /// `None`: the files have no readable event at this position.
+    pub(crate) fn at(position: u64, sealed: &Sealed) -> Option<Self> {
+        let layer = sealed.layers.iter().find(|layer| layer.positions.contains(&position))?;
+        let stored = layer.record_at_or_after(position).ok()??;
+        (stored.first_position == position).then_some(Self { position, time_us: stored.epoch_us })
+    }
 }
 
 /// The position of an entry in the Raft log.
@@ -211,6 +247,7 @@ mod tests {
             last_log: LastLog { term: 3, index: 9 },
             created_us,
             last_event_us: 5,
+            times: Times::default(),
             digest: "d".to_owned(),
             checkpoint: file("checkpoint"),
             files: vec![file("records/a")],

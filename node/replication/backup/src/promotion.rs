@@ -40,6 +40,15 @@ pub struct SignOfLife {
     pub makes_backup: bool,
 }
 
+/// The contents of `alive.json`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct Alive {
+    #[serde(flatten)]
+    pub sign: SignOfLife,
+    /// The store still had the state of the points whose ids begin with this text.
+    pub unchanged_since: Option<String>,
+}
+
 impl Folder {
     pub async fn promotion(&self, generation: u64) -> Result<Option<Promotion>, BackupError> {
         self.get_json(&self.promotion_path(generation)).await
@@ -96,7 +105,20 @@ impl Folder {
     }
 
     pub async fn write_sign_of_life(&self, sign: SignOfLife) -> Result<(), BackupError> {
-        let object = serde_json::to_vec(&sign).expect("a sign of life is plain data");
+        self.write_alive(&Alive { sign, unchanged_since: None }).await
+    }
+
+    /// When the store last confirmed that it had the state of a point.
+    pub(crate) async fn unchanged_until(&self, id: &str) -> Result<Option<u64>, BackupError> {
+        let alive: Option<Alive> = match self.get_json(&self.path.clone().join(ALIVE)).await {
+            Err(BackupError::Damaged { .. }) => None,
+            read => read?,
+        };
+        Ok(alive.and_then(|it| id.starts_with(&it.unchanged_since?).then_some(it.sign.time_us)))
+    }
+
+    pub(crate) async fn write_alive(&self, alive: &Alive) -> Result<(), BackupError> {
+        let object = serde_json::to_vec(alive).expect("a sign of life is plain data");
         self.put(&self.path.clone().join(ALIVE), object).await
     }
 
@@ -114,6 +136,17 @@ mod tests {
 
     use super::*;
     use crate::Repository;
+
+    #[tokio::test]
+    async fn sign_of_life_confirms_only_its_point() {
+        let folder = Repository::of(Arc::new(InMemory::new())).folder("source");
+        let sign = SignOfLife { time_us: 7, makes_backup: false };
+        let unchanged_since = Some("000001-0000000004".to_owned());
+        folder.write_alive(&Alive { sign, unchanged_since }).await.unwrap();
+        assert_eq!(folder.sign_of_life().await.unwrap().time_us, 7);
+        assert_eq!(folder.unchanged_until("000001-0000000004-3").await.unwrap(), Some(7));
+        assert_eq!(folder.unchanged_until("000001-0000000003-2").await.unwrap(), None);
+    }
 
     #[tokio::test]
     async fn each_generation_has_one_founder() {

@@ -219,7 +219,7 @@ fn first_of_window(backups: &[(String, Manifest)], start_us: u64) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::manifest::{FORMAT_VERSION, LastLog};
+    use crate::manifest::{FORMAT_VERSION, LastLog, Times};
 
     fn backup(created_us: u64) -> (String, Manifest) {
         let file = File { name: String::new(), digest: "0".repeat(64), bytes: 1 };
@@ -241,6 +241,7 @@ mod tests {
             last_log: LastLog { term: 1, index: 1 },
             created_us,
             last_event_us: 0,
+            times: Times::default(),
             digest: String::new(),
             checkpoint: file,
             files: Vec::new(),

@@ -47,6 +47,30 @@ pub async fn fetch(
     }
 }
 
+/// Fails where [`fetch`] would, as far as that shows without fetching the files. Returns the bytes to fetch.
+pub async fn check_fetch(
+    folder: &Folder,
+    selection: &Selection,
+    keyring: &Keyring,
+    job: &mut Job,
+) -> Result<u64, BackupError> {
+    let damage = match folder.lost_files(&selection.backup).await?.first() {
+        Some(lost) => Some(BackupError::damaged(&label(lost), "the file is missing or damaged")),
+        None => match fetch_checkpoint(folder, &selection.backup, job).await {
+            Ok(_) => None,
+            Err(damage @ BackupError::Damaged { .. }) => Some(damage),
+            Err(error) => return Err(error),
+        },
+    };
+    let route = match damage {
+        Some(damage) => selection.through_earlier_backup(folder).await?.ok_or(damage)?,
+        None => selection.clone(),
+    };
+    route.check_joints(folder).await?;
+    check_point(folder, &route, keyring, job).await?;
+    Ok(route.bytes())
+}
+
 /// The result of a fetch from one backup.
 enum Attempt {
     Fetched(Box<Checkpoint>),

@@ -9,6 +9,7 @@ use crate::increments::{Chain, Files, Listed, Opened};
 use crate::job::Job;
 use crate::manifest::{Manifest, is_increment, state_of};
 use crate::repository::Folder;
+use crate::timeline::Timeline;
 
 /// Selects a backup or an increment. States between two of them cannot be restored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,7 +18,7 @@ pub enum Point {
     Latest,
     /// The newest one with only positions below this one.
     Position(u64),
-    /// The newest one without events after this time, in microseconds since 1970 UTC.
+    /// The newest one without changes after this time, in microseconds since 1970 UTC.
     Time(u64),
     /// The one with this id.
     Id(String),
@@ -29,6 +30,8 @@ pub struct Selection {
     pub id: String,
     /// Describes the state of the point. That of an increment has only its own files.
     pub manifest: Manifest,
+    /// How the point differs from the requested state, for users.
+    pub notices: Vec<String>,
     pub(crate) backup_id: String,
     pub(crate) backup: Manifest,
     /// They lead from the backup to the point.
@@ -41,6 +44,32 @@ pub struct Selection {
 /// restore an older state than requested.
 pub async fn choose(folder: &Folder, point: &Point) -> Result<Selection, BackupError> {
     folder.check_owner().await?;
+    if let Point::Time(time_us) = *point {
+        let ids = folder.ids().await?;
+        if ids.is_empty() {
+            return Err(no_backups(folder));
+        }
+        let (id, notices) = Timeline::read(folder, &ids).await?.find(time_us).await?;
+        return Ok(Selection { notices, ..choose_by_ids(folder, &Point::Id(id)).await? });
+    }
+    let mut selection = choose_by_ids(folder, point).await?;
+    let reached = selection.manifest.position;
+    if let Point::Position(wanted) = *point
+        && reached < wanted
+    {
+        selection.notices.push(format!(
+            "no point ends at position {wanted}: this one lacks any events from position {reached} on"
+        ));
+    }
+    Ok(selection)
+}
+
+fn no_backups(folder: &Folder) -> BackupError {
+    let store = folder.cluster_id();
+    BackupError::NotFound(format!("the repository has no backups of the store {store}"))
+}
+
+async fn choose_by_ids(folder: &Folder, point: &Point) -> Result<Selection, BackupError> {
     if let Point::Id(id) = point
         && !is_increment(id)
     {
@@ -52,7 +81,7 @@ pub async fn choose(folder: &Folder, point: &Point) -> Result<Selection, BackupE
             continue;
         }
         let backup = folder.manifest(id).await?;
-        if point.includes(backup.position, backup.last_event_us) {
+        if point.includes(backup.position) {
             let listed = folder.increments_after(&ids[index..], &folder.groups().await?).await?;
             return Selection::of_backup(id.clone(), backup)
                 .continue_to(folder, point, listed)
@@ -60,28 +89,30 @@ pub async fn choose(folder: &Folder, point: &Point) -> Result<Selection, BackupE
         }
     }
     Err(BackupError::NotFound(match point {
-        _ if ids.is_empty() => {
-            format!("the repository has no backups of the store {}", folder.cluster_id())
-        }
+        _ if ids.is_empty() => return Err(no_backups(folder)),
         Point::Id(id) => format!("there is no backup before the increment {id}"),
         _ => "all backups have events after the requested point".to_owned(),
     }))
 }
 
 impl Point {
-    const fn includes(&self, position: u64, last_event_us: u64) -> bool {
-        match *self {
-            Self::Position(end) => position <= end,
-            Self::Time(time_us) => last_event_us <= time_us,
-            Self::Latest | Self::Id(_) => true,
-        }
+    const fn includes(&self, position: u64) -> bool {
+        !matches!(*self, Self::Position(end) if position > end)
     }
 }
 
 impl Selection {
     pub(crate) fn of_backup(id: String, backup: Manifest) -> Self {
-        let (increments, joints) = Default::default();
-        Self { backup_id: id.clone(), id, manifest: backup.clone(), backup, increments, joints }
+        let (notices, increments, joints) = Default::default();
+        Self {
+            backup_id: id.clone(),
+            id,
+            manifest: backup.clone(),
+            notices,
+            backup,
+            increments,
+            joints,
+        }
     }
 
     /// The size of the backup and the increments, in bytes.
@@ -106,9 +137,7 @@ impl Selection {
                 .ok_or_else(|| BackupError::NotFound(format!("there is no increment {id}")))?;
             listed.retain(|increment| increment.seal < seal || increment.id == *id);
         }
-        let chain = Chain::link(self.backup.seal, listed, |it| {
-            point.includes(it.position, it.last_event_us)
-        });
+        let chain = Chain::link(self.backup.seal, listed, |it| point.includes(it.position));
         (self.increments, self.joints) = (chain.increments, chain.joints);
         let count = self.increments.len();
         if chain.is_broken {
@@ -122,13 +151,6 @@ impl Selection {
                 .await
                 .map_err(|it| self.with_point_before(count - 1, it))?;
             (self.id, self.manifest) = (last.id.clone(), opened.head.manifest);
-        }
-        // The first backup of a new store has no event after any time.
-        if matches!(point, Point::Time(time_us) if self.manifest.position == 0 && *time_us < self.backup.created_us)
-        {
-            return Err(BackupError::NotFound(
-                "the requested time is before the first backup".to_owned(),
-            ));
         }
         Ok(self)
     }
@@ -165,6 +187,7 @@ impl Selection {
             return Ok(is_same.then_some(Self {
                 id,
                 manifest: reached,
+                notices: self.notices.clone(),
                 backup_id,
                 backup,
                 increments,

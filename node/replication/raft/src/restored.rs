@@ -128,6 +128,7 @@ mod tests {
             backup_id: "b".to_owned(),
             position: 0,
             last_event_us: 0,
+            notices: Vec::new(),
         };
         store.install_with_identity(&checkpoint, &identity(1), &origin).unwrap();
         store

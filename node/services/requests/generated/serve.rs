@@ -28,6 +28,7 @@ audited "/reckon.v1.Backups/Delete" delete(::reckon_api::v1::DeleteBackupRequest
 audited "/reckon.v1.Backups/Prune" prune(::reckon_api::v1::PruneBackupsRequest) -> ::reckon_api::v1::PruneBackupsResponse;
 audited "/reckon.v1.Backups/TakeOver" take_over(::reckon_api::v1::TakeOverRequest) -> ::reckon_api::v1::TakeOverResponse;
 job "/reckon.v1.Backups/Restore" restore(::reckon_api::v1::RestoreRequest) -> $crate::answer::Pages<::reckon_api::v1::RestoreResponse> as RestoreStream;
+unary "/reckon.v1.Backups/PlanRestore" plan_restore(::reckon_api::v1::PlanRestoreRequest) -> ::reckon_api::v1::PlanRestoreResponse;
 audited "/reckon.v1.Backups/FollowBackups" follow_backups(::reckon_api::v1::FollowBackupsRequest) -> ::reckon_api::v1::FollowBackupsResponse;
 audited "/reckon.v1.Backups/PromoteStandby" promote_standby(::reckon_api::v1::PromoteStandbyRequest) -> ::reckon_api::v1::PromoteStandbyResponse;
 } };

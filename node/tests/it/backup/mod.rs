@@ -13,4 +13,5 @@ mod s3;
 mod scavenge;
 mod standby;
 pub mod support;
+mod times;
 pub mod uploads;

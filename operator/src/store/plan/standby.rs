@@ -15,7 +15,8 @@ use super::{Action, Ended, Observed, PodView, event_time, formation, restart, wh
 const LAG_MS_MAX: u64 = 60_000;
 
 /// The time without a sign of life at which the source counts as silent. An idle one gives a sign each minute.
-const SILENCE_MAX: SignedDuration = SignedDuration::from_mins(3);
+const SILENCE_MAX: SignedDuration =
+    SignedDuration::from_millis(v1::StandbyStatus::SOURCE_SILENCE_MS_MAX.cast_signed());
 
 /// The time after which an absent pod stalls the standby. It has no metrics, so no other alert would fire.
 const ABSENCE_MAX: SignedDuration = SignedDuration::from_mins(10);

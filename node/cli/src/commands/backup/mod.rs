@@ -143,6 +143,7 @@ Examples:
 Examples:
   reckon restore -e orders-0:7430 --from s3://backups/orders --cluster-id 9f1c --activate
   reckon restore --from file:///backups --cluster-id 9f1c --point time:2026-03-01T12:00:00Z
+  reckon restore --from file:///backups --point time:2026-03-01T12:00:00Z --dry-run
   reckon restore -e standby-0:7430 --from s3://backups/orders --cluster-id 9f1c --follow")]
 pub struct Restore {
     /// The location of the backups, as for `reckon backup`.
@@ -152,12 +153,12 @@ pub struct Restore {
     #[arg(long, value_name = "ID")]
     from_cluster_id: Option<String>,
     /// The backup or increment to restore: latest, position:N (the newest one with only positions below N), time:TIME
-    /// (the newest one without later events) or id:ID.
+    /// (the newest one without later changes) or id:ID.
     #[arg(long, default_value = "latest", value_parser = point)]
     point: Point,
     /// The cluster id of the new store.
-    #[arg(long, value_name = "ID")]
-    cluster_id: String,
+    #[arg(long, value_name = "ID", required_unless_present = "dry_run")]
+    cluster_id: Option<String>,
     /// The volume id of the node. The node refuses the restore if its volume has another id. Default: its current id.
     #[arg(long, value_name = "ID")]
     volume_id: Option<String>,
@@ -167,6 +168,9 @@ pub struct Restore {
     /// Make the node a standby: it follows the newest point, and founds the store at `reckon standby promote`.
     #[arg(long, conflicts_with_all = ["point", "activate"])]
     follow: bool,
+    /// Show the point that would be restored, and what it lacks. Changes nothing, so any node can answer.
+    #[arg(long, conflicts_with = "follow")]
+    dry_run: bool,
 }
 
 /// The backup to restore.
@@ -280,30 +284,30 @@ impl Backup {
 
 impl Restore {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        let request = v1::RestoreRequest {
+            url: self.from,
+            from_cluster_id: self.from_cluster_id.unwrap_or_default(),
+            point: self.point.0,
+            cluster_id: self.cluster_id.unwrap_or_default(),
+            volume_id: String::new(),
+            activate: self.activate,
+        };
+        if self.dry_run {
+            let request = v1::PlanRestoreRequest { restore: Some(request) };
+            return show::print_plan(client.plan_restore(request).await?, output);
+        }
         let volume_id = if let Some(volume_id) = self.volume_id {
             volume_id
         } else {
             client.ask_first_when_up(|endpoint| client.status(endpoint)).await?.volume_id
         };
         if self.follow {
-            let from_cluster_id = self.from_cluster_id.unwrap_or_default();
-            let request = v1::FollowBackupsRequest {
-                url: self.from,
-                from_cluster_id,
-                cluster_id: self.cluster_id,
-                volume_id,
-            };
+            let v1::RestoreRequest { url, from_cluster_id, cluster_id, .. } = request;
+            let request = v1::FollowBackupsRequest { url, from_cluster_id, cluster_id, volume_id };
             return standby::follow(client, request, output).await;
         }
-        let restored = wait_for_result(client.restore(v1::RestoreRequest {
-            url: self.from,
-            from_cluster_id: self.from_cluster_id.unwrap_or_default(),
-            point: self.point.0,
-            cluster_id: self.cluster_id,
-            volume_id,
-            activate: self.activate,
-        }))
-        .await?;
+        let request = v1::RestoreRequest { volume_id, ..request };
+        let restored = wait_for_result(client.restore(request)).await?;
         print_restored(&restored, output)
     }
 }

@@ -156,7 +156,7 @@ pub fn print_list(listed: &v1::ListBackupsResponse, output: &mut Output) -> Resu
     Ok(())
 }
 
-/// Rounds up, so that the text selects this point in a restore.
+/// Rounds up, so that a restore to this time can include the event.
 pub fn last_event(time_us: u64) -> String {
     if time_us == 0 { "-".to_owned() } else { output::time(time_us.saturating_add(999)) }
 }
@@ -254,6 +254,7 @@ pub struct PrintedRestored<'a> {
     backup_id: &'a str,
     position: u64,
     last_event_us: u64,
+    notices: &'a [String],
 }
 
 impl<'a> From<&'a v1::RestoredStore> for PrintedRestored<'a> {
@@ -266,6 +267,7 @@ impl<'a> From<&'a v1::RestoredStore> for PrintedRestored<'a> {
             backup_id: &restored.backup_id,
             position: restored.position,
             last_event_us: restored.last_event_us,
+            notices: &restored.notices,
         }
     }
 }
@@ -279,6 +281,7 @@ pub fn report_origin(restored: &v1::RestoredStore, output: &mut Output) -> Resul
 
 pub fn print_restored(restored: &v1::RestoredStore, output: &mut Output) -> Result<(), Failure> {
     report_origin(restored, output)?;
+    output.notices(restored.notices.iter().cloned())?;
     if output.is_json() {
         return output.json(&PrintedRestored::from(restored));
     }
@@ -288,6 +291,29 @@ pub fn print_restored(restored: &v1::RestoredStore, output: &mut Output) -> Resu
         restored.backup_id,
         restored.position,
         last_event(restored.last_event_us)
+    ))
+}
+
+pub fn print_plan(plan: v1::PlanRestoreResponse, output: &mut Output) -> Result<(), Failure> {
+    #[derive(Serialize)]
+    struct PrintedPlan<'a> {
+        #[serde(flatten)]
+        point: Printed<'a>,
+        notices: &'a [String],
+    }
+
+    let point = plan.point.unwrap_or_default();
+    report_archives(&point, output)?;
+    output.notices(plan.notices.iter().cloned())?;
+    if output.is_json() {
+        return output.json(&PrintedPlan { point: Printed::from(&point), notices: &plan.notices });
+    }
+    output.line(&format!(
+        "{} would be restored: all events below position {}, the last one from {}; {} bytes",
+        point.id,
+        point.position,
+        last_event(point.last_event_us),
+        point.bytes
     ))
 }
 

@@ -115,6 +115,8 @@ async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
                 } else {
                     output.line(&format!("{endpoint}: {}", standby.line()))?;
                 }
+                let now_us = u64::try_from(jiff::Timestamp::now().as_microsecond()).unwrap_or(0);
+                output.notices(silence_notice(&endpoint, &status, now_us))?;
                 (!status.error.is_empty()).then(|| Failure::DecisionRefused {
                     message: format!("{endpoint} does not advance, or cannot be promoted"),
                     hint: "its status above names the cause",
@@ -125,6 +127,13 @@ async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
     }
     output.flush()?;
     failure.map_or(Ok(()), Err)
+}
+
+fn silence_notice(endpoint: &str, status: &v1::StandbyStatus, now_us: u64) -> Option<String> {
+    let minutes = status.source_silence_ms(now_us)? / 60_000;
+    Some(format!(
+        "{endpoint} has had no sign of life from its source for {minutes} minutes, and may lack its last events"
+    ))
 }
 
 async fn promote(
@@ -303,5 +312,17 @@ impl PrintedStandby<'_> {
             (None, false) => self.is_promoting.then(|| "the promotion is requested".to_owned()),
         });
         output::escape_control(&parts.join("; "))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn source_is_silent_after_three_minutes() {
+        let status = v1::StandbyStatus { source_seen_us: 1, ..Default::default() };
+        assert_eq!(silence_notice("a", &status, 180_000_000), None);
+        assert!(silence_notice("a", &status, 250_000_000).unwrap().contains("for 4 minutes"));
     }
 }

@@ -141,6 +141,7 @@ fn crash_during_restore_leaves_full_or_empty_volume() {
         backup_id: "b".to_owned(),
         position: checkpoint.end_position,
         last_event_us: 1,
+        notices: Vec::new(),
     };
     let disk = FaultyVolume::default();
     let store = driven::open(&disk).unwrap();

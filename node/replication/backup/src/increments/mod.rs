@@ -5,7 +5,7 @@
 //! id:  [f{generation}-]{epoch}-{seal}-{first seal}-{position}-{time of the last event}-{digest of the head}
 //! ```
 //!
-//! The ids alone select a point, and show whether an increment is missing.
+//! The ids alone select a position, and show whether an increment is missing.
 
 mod chain;
 mod format;
@@ -113,6 +113,10 @@ impl Folder {
         // A file system lists in any order.
         listed.sort_unstable_by(|one, other| one.id.cmp(&other.id));
         Ok(listed)
+    }
+
+    pub(crate) async fn all_increments(&self) -> Result<Vec<Listed>, BackupError> {
+        self.list_groups(self.groups().await?).await
     }
 
     pub(crate) async fn oldest_increment(

@@ -115,6 +115,7 @@ fn describe_member(member: &Member, status: &mut v1::StatusResponse) {
         backup_id: origin.backup_id.clone(),
         position: origin.position,
         last_event_us: origin.last_event_us,
+        notices: origin.notices.clone(),
     });
     status.recovery = member.recovery().map(|recovery| v1::RecoveryStatus {
         nonce: recovery.nonce.clone(),

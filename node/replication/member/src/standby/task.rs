@@ -116,6 +116,7 @@ impl Running {
             backup_id: point.id,
             position: manifest.position,
             last_event_us: manifest.last_event_us,
+            notices: Vec::new(),
         };
         let restored = Restored {
             checkpoint,

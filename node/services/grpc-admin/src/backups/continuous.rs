@@ -218,8 +218,9 @@ impl Continuous {
                 Ok(None) => return Err(BackupError::Cancelled),
                 Err(_idle) => {
                     if written_at.is_some_and(|at| at.elapsed() >= limits::SIGN_OF_LIFE_INTERVAL) {
-                        let sign = SignOfLife { time_us: clock(), makes_backup: false };
-                        uploader.folder().write_sign_of_life(sign).await?;
+                        let now_us = clock();
+                        let covering_seal = self.member.engine_summary().covering_seal;
+                        uploader.report_idle(now_us, covering_seal).await?;
                         written_at = Some(Instant::now());
                     }
                     continue;

@@ -423,6 +423,13 @@ impl BackupsService {
         ))
     }
 
+    async fn plan_restore(
+        &self,
+        request: Request<v1::PlanRestoreRequest>,
+    ) -> Result<v1::PlanRestoreResponse, Status> {
+        self.preview_restore(request.into_inner().restore.unwrap_or_default()).await
+    }
+
     async fn follow_backups(
         &self,
         request: Request<v1::FollowBackupsRequest>,

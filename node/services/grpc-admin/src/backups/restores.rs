@@ -2,7 +2,7 @@
 
 use reckon_api::{Reason, v1};
 use reckon_backup as backup;
-use reckon_backup::{BackupError, Folder, Manifest, Point, Progress, Repository};
+use reckon_backup::{BackupError, Folder, Manifest, Point, Progress, Repository, Selection};
 use reckon_engine::storage::{Origin, Standby};
 use reckon_member::node::{NodeError, Restored};
 use reckon_raft::Member;
@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tonic::Status;
 use v1::promote_standby_response::State;
 
+use super::messages::describe_backup;
 use super::repetition::Repetition;
 use super::{BackupsService, id_or_latest, invalid};
 
@@ -83,6 +84,27 @@ impl BackupsService {
         }))
     }
 
+    pub(super) async fn preview_restore(
+        &self,
+        request: v1::RestoreRequest,
+    ) -> Result<v1::PlanRestoreResponse, Status> {
+        let v1::RestoreRequest { url, from_cluster_id, point, cluster_id, .. } = request;
+        let point = point_of(point)?;
+        let keyring = self.node.environment().keyring.clone();
+        self.run_job(url, watch::Sender::default(), move |repository, mut job| async move {
+            let folder = if cluster_id.is_empty() {
+                repository.folder_of(&from_cluster_id).await?
+            } else {
+                find_source(&repository, &from_cluster_id, &cluster_id).await?
+            };
+            let selection = backup::choose(&folder, &point).await?;
+            let bytes = backup::check_fetch(&folder, &selection, &keyring, &mut job).await?;
+            let point = v1::Backup { bytes, ..describe_backup(selection.id, &selection.manifest) };
+            Ok(v1::PlanRestoreResponse { point: Some(point), notices: selection.notices })
+        })
+        .await
+    }
+
     pub(super) async fn restore_backup(
         &self,
         request: v1::RestoreRequest,
@@ -94,12 +116,7 @@ impl BackupsService {
         }
         self.node.check_not_fenced().or_status()?;
         let asked = Some(v1::RestoreRequest { activate: false, ..request.clone() });
-        let point = match request.point {
-            None => Point::Latest,
-            Some(v1::restore_request::Point::Position(position)) => Point::Position(position),
-            Some(v1::restore_request::Point::TimeUs(time_us)) => Point::Time(time_us),
-            Some(v1::restore_request::Point::BackupId(id)) => id_or_latest(id)?,
-        };
+        let point = point_of(request.point)?;
         if let Some(member) = self.node.member() {
             let restored = self.describe_restored(&member, &request.cluster_id).await?;
             let repetition = Repetition::new(&member, &restored, request.from_cluster_id, point);
@@ -126,12 +143,12 @@ impl BackupsService {
                 "restoring a backup"
             );
             let checkpoint = backup::fetch(&folder, &selection, &store, &keyring, &mut job).await?;
-            Ok((selection.id, selection.manifest, checkpoint))
+            Ok((selection, checkpoint))
         });
-        let (backup_id, manifest, checkpoint) = fetched.await?;
+        let (Selection { id: backup_id, manifest, notices, .. }, checkpoint) = fetched.await?;
         *self.fetched_for.lock() = asked;
         let Manifest { cluster_id, position, last_event_us, epoch, .. } = manifest;
-        let origin = Origin { cluster_id, backup_id, position, last_event_us };
+        let origin = Origin { cluster_id, backup_id, position, last_event_us, notices };
         let restored = Restored {
             checkpoint,
             epoch,
@@ -162,7 +179,7 @@ impl BackupsService {
     ) -> Result<v1::RestoredStore, Status> {
         let own = member.identity();
         let origin = self.node.store().origin().filter(|_| own.cluster_id == cluster_id);
-        let Origin { cluster_id, backup_id, position, last_event_us } =
+        let Origin { cluster_id, backup_id, position, last_event_us, notices } =
             origin.ok_or_else(|| NodeError::already_initialised(own)).or_status()?;
         let reader = member.reader();
         let uses_archives = member.offload().run(move || reader.uses_archives()).await;
@@ -175,7 +192,17 @@ impl BackupsService {
             position,
             last_event_us,
             uses_archives: uses_archives.map_err(reckon_requests::wire::read_failed)?,
+            notices,
         })
+    }
+}
+
+fn point_of(requested: Option<v1::restore_request::Point>) -> Result<Point, Status> {
+    match requested {
+        None => Ok(Point::Latest),
+        Some(v1::restore_request::Point::Position(position)) => Ok(Point::Position(position)),
+        Some(v1::restore_request::Point::TimeUs(time_us)) => Ok(Point::Time(time_us)),
+        Some(v1::restore_request::Point::BackupId(id)) => id_or_latest(id),
     }
 }
 

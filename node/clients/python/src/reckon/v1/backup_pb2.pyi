@@ -238,7 +238,7 @@ class RestoreResponse(_message.Message):
     def __init__(self, progress: _Optional[_Union[BackupProgress, _Mapping]] = ..., restored: _Optional[_Union[RestoredStore, _Mapping]] = ...) -> None: ...
 
 class RestoredStore(_message.Message):
-    __slots__ = ("node_id", "cluster_id", "epoch", "from_cluster_id", "backup_id", "position", "last_event_us", "uses_archives")
+    __slots__ = ("node_id", "cluster_id", "epoch", "from_cluster_id", "backup_id", "position", "last_event_us", "uses_archives", "notices")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     EPOCH_FIELD_NUMBER: _ClassVar[int]
@@ -247,6 +247,7 @@ class RestoredStore(_message.Message):
     POSITION_FIELD_NUMBER: _ClassVar[int]
     LAST_EVENT_US_FIELD_NUMBER: _ClassVar[int]
     USES_ARCHIVES_FIELD_NUMBER: _ClassVar[int]
+    NOTICES_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     cluster_id: str
     epoch: int
@@ -255,7 +256,22 @@ class RestoredStore(_message.Message):
     position: int
     last_event_us: int
     uses_archives: bool
-    def __init__(self, node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., from_cluster_id: _Optional[str] = ..., backup_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., uses_archives: bool = ...) -> None: ...
+    notices: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., from_cluster_id: _Optional[str] = ..., backup_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., uses_archives: bool = ..., notices: _Optional[_Iterable[str]] = ...) -> None: ...
+
+class PlanRestoreRequest(_message.Message):
+    __slots__ = ("restore",)
+    RESTORE_FIELD_NUMBER: _ClassVar[int]
+    restore: RestoreRequest
+    def __init__(self, restore: _Optional[_Union[RestoreRequest, _Mapping]] = ...) -> None: ...
+
+class PlanRestoreResponse(_message.Message):
+    __slots__ = ("point", "notices")
+    POINT_FIELD_NUMBER: _ClassVar[int]
+    NOTICES_FIELD_NUMBER: _ClassVar[int]
+    point: Backup
+    notices: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, point: _Optional[_Union[Backup, _Mapping]] = ..., notices: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class FollowBackupsRequest(_message.Message):
     __slots__ = ("url", "from_cluster_id", "cluster_id", "volume_id")

@@ -73,6 +73,11 @@ class BackupsStub(object):
                 request_serializer=reckon_dot_v1_dot_backup__pb2.RestoreRequest.SerializeToString,
                 response_deserializer=reckon_dot_v1_dot_backup__pb2.RestoreResponse.FromString,
                 _registered_method=True)
+        self.PlanRestore = channel.unary_unary(
+                '/reckon.v1.Backups/PlanRestore',
+                request_serializer=reckon_dot_v1_dot_backup__pb2.PlanRestoreRequest.SerializeToString,
+                response_deserializer=reckon_dot_v1_dot_backup__pb2.PlanRestoreResponse.FromString,
+                _registered_method=True)
         self.FollowBackups = channel.unary_unary(
                 '/reckon.v1.Backups/FollowBackups',
                 request_serializer=reckon_dot_v1_dot_backup__pb2.FollowBackupsRequest.SerializeToString,
@@ -146,6 +151,14 @@ class BackupsServicer(object):
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
+    def PlanRestore(self, request, context):
+        """Returns the point that Restore would select, and checks its chain and its keys. It changes nothing, so any node
+        answers. Only Verify reads the files.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
     def FollowBackups(self, request, context):
         """Makes an empty node a standby. It follows the newest point of another store, also after restarts, and serves no
         clients. The call checks the location, that point and the master keys; Status shows the progress.
@@ -200,6 +213,11 @@ def add_BackupsServicer_to_server(servicer, server):
                     servicer.Restore,
                     request_deserializer=reckon_dot_v1_dot_backup__pb2.RestoreRequest.FromString,
                     response_serializer=reckon_dot_v1_dot_backup__pb2.RestoreResponse.SerializeToString,
+            ),
+            'PlanRestore': grpc.unary_unary_rpc_method_handler(
+                    servicer.PlanRestore,
+                    request_deserializer=reckon_dot_v1_dot_backup__pb2.PlanRestoreRequest.FromString,
+                    response_serializer=reckon_dot_v1_dot_backup__pb2.PlanRestoreResponse.SerializeToString,
             ),
             'FollowBackups': grpc.unary_unary_rpc_method_handler(
                     servicer.FollowBackups,
@@ -405,6 +423,33 @@ class Backups(object):
             '/reckon.v1.Backups/Restore',
             reckon_dot_v1_dot_backup__pb2.RestoreRequest.SerializeToString,
             reckon_dot_v1_dot_backup__pb2.RestoreResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def PlanRestore(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/reckon.v1.Backups/PlanRestore',
+            reckon_dot_v1_dot_backup__pb2.PlanRestoreRequest.SerializeToString,
+            reckon_dot_v1_dot_backup__pb2.PlanRestoreResponse.FromString,
             options,
             channel_credentials,
             insecure,

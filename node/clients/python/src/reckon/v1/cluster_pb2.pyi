@@ -229,16 +229,18 @@ class BackupAttempts(_message.Message):
     def __init__(self, succeeded_us: _Optional[int] = ..., failed_us: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class OriginStatus(_message.Message):
-    __slots__ = ("from_cluster_id", "backup_id", "position", "last_event_us")
+    __slots__ = ("from_cluster_id", "backup_id", "position", "last_event_us", "notices")
     FROM_CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     BACKUP_ID_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     LAST_EVENT_US_FIELD_NUMBER: _ClassVar[int]
+    NOTICES_FIELD_NUMBER: _ClassVar[int]
     from_cluster_id: str
     backup_id: str
     position: int
     last_event_us: int
-    def __init__(self, from_cluster_id: _Optional[str] = ..., backup_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ...) -> None: ...
+    notices: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, from_cluster_id: _Optional[str] = ..., backup_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., notices: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class StandbyStatus(_message.Message):
     __slots__ = ("url", "from_cluster_id", "cluster_id", "point_id", "position", "last_event_us", "lag_ms", "source_seen_us", "error", "bytes_total", "bytes_done", "promotion")
