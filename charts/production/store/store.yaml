@@ -37,6 +37,7 @@ spec:
     keep:
       last: 24
       within: 14d
+    continuous: {}
   tls:
     plainText: Refused
   access:
