@@ -27,11 +27,25 @@ pub(super) async fn run(running: &Running) -> Infallible {
     let mut requests = node.shared.standby.requests.subscribe();
     let (mut job, mut checked, mut looks, mut pause) =
         (running.job(), Checked::default(), 0_u64, Duration::ZERO);
+    let mut installed = follower.installed.subscribe();
+    let mut active_at = Instant::now();
+    let mut is_idle = false;
     loop {
         let began = Instant::now();
-        let is_survey = looks.is_multiple_of(limits::STANDBY_LOOKS_PER_SURVEY);
+        let is_survey = looks.is_multiple_of(if is_idle {
+            limits::IDLE_STANDBY_POLLS_PER_SURVEY
+        } else {
+            limits::STANDBY_LOOKS_PER_SURVEY
+        });
         let looking = async {
-            if is_survey || !follower.add_next(&mut job).await? {
+            let is_current = !is_survey && follower.add_next(&mut job).await?;
+            // A sign of life can announce a backup that only a survey finds.
+            if is_current
+                && is_idle
+                && let Ok(sign_of_life_us) = follower.check_source().await
+            {
+                node.report(|report| report.sign_of_life_us = sign_of_life_us);
+            } else if !is_current || is_idle {
                 follower.catch_up(&mut job).await?;
                 let sign_of_life_us = follower.check_source().await?;
                 node.report(|report| report.sign_of_life_us = sign_of_life_us);
@@ -50,7 +64,7 @@ pub(super) async fn run(running: &Running) -> Infallible {
                 "the standby does not advance",
             );
         });
-        if is_survey {
+        if is_survey || is_idle {
             let error = check(running, &mut checked, &job).await.err();
             // A promotion may go on without the location. And it is no fault that another node is the founder.
             let obstacle =
@@ -64,12 +78,17 @@ pub(super) async fn run(running: &Running) -> Infallible {
                 note_error(&mut it.check_error, error, "the standby cannot be promoted");
             });
         }
-        let is_announced =
-            node.standby().and_then(|it| it.promotion).is_some_and(|it| it.is_announced);
+        let promotion = node.standby().and_then(|it| it.promotion);
+        if installed.borrow_and_update().has_changed() || promotion.is_some() {
+            active_at = Instant::now();
+        }
+        is_idle = active_at.elapsed() >= limits::STANDBY_IDLE_AFTER;
+        let is_announced = promotion.is_some_and(|it| it.is_announced);
         let awaits_closure = is_announced
             && node.report(|it| it.loss_nonce.is_none() && it.promotion_error.is_none());
         pause = match &error {
             Some(error) => retry_delay(pause, error),
+            None if is_idle => limits::IDLE_STANDBY_POLL_INTERVAL,
             None => limits::STANDBY_LOOK_INTERVALS[usize::from(awaits_closure)],
         };
         let is_requested = timeout(pause, requests.changed()).await.is_ok();

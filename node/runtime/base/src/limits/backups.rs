@@ -77,6 +77,11 @@ pub const STANDBY_RETRY_DELAYS_MAX: [Duration; 2] =
     [Duration::from_secs(8), Duration::from_mins(1)];
 /// One in so many of these looks also finds new backups and lineages, and reads the source's sign of life.
 pub const STANDBY_LOOKS_PER_SURVEY: u64 = 8;
+/// Time without a new point after which a standby polls less often. Object stores charge a listing like a write.
+pub const STANDBY_IDLE_AFTER: Duration = Duration::from_mins(1);
+/// The time between its polls then. One in so many of them finds new backups.
+pub const IDLE_STANDBY_POLL_INTERVAL: Duration = Duration::from_secs(15);
+pub const IDLE_STANDBY_POLLS_PER_SURVEY: u64 = 4;
 /// How often a standby checks that its master keys open the key table, and that it may write.
 pub const STANDBY_KEY_CHECK_INTERVAL: Duration = Duration::from_hours(1);
 /// The longest time between two looks of the leader for a promotion. After a longer pause, each node looks first.
