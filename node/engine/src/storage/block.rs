@@ -69,6 +69,15 @@ pub(super) struct Handle {
     pub bytes: u32,
     /// The checksum that the block must have. The addresses of releases up to 0.2.4 have none.
     pub checksum: Option<u32>,
+    /// The time that its first record must have instead, in microseconds since 1970 UTC.
+    pub first_epoch_us: Option<u64>,
+}
+
+impl Handle {
+    /// An address that accepts any intact block.
+    pub const fn at(offset: u64, bytes: u32) -> Self {
+        Self { offset, bytes, checksum: None, first_epoch_us: None }
+    }
 }
 
 /// The header of a block. Its lengths are within the limits.
@@ -143,7 +152,7 @@ impl Encoder {
         let crc = checksum(offset, &out[start..], stored);
         out.put_u32_le(crc);
         out.extend_from_slice(stored);
-        Ok(Handle { offset, bytes: (out.len() - start) as u32, checksum: Some(crc) })
+        Ok(Handle { checksum: Some(crc), ..Handle::at(offset, (out.len() - start) as u32) })
     }
 
     fn compress_entries(&mut self, raw: &[u8]) -> io::Result<Option<usize>> {
@@ -176,7 +185,7 @@ pub(super) fn copy(block: &[u8], offset: u64, out: &mut Vec<u8>) -> Handle {
     let crc = checksum(offset, checked_header, stored);
     out.put_u32_le(crc);
     out.extend_from_slice(stored);
-    Handle { offset, bytes: block.len() as u32, checksum: Some(crc) }
+    Handle { checksum: Some(crc), ..Handle::at(offset, block.len() as u32) }
 }
 
 impl std::fmt::Debug for Encoder {

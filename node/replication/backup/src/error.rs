@@ -100,7 +100,7 @@ pub enum BackupError {
     LockLost,
     /// A sealed file of this node is damaged. It will be fetched from another member.
     #[error(
-        "{file} is damaged on this node and was not backed up; it will be fetched from another member"
+        "{file} is damaged on this node and was not backed up; it will be fetched from another member, if the store has one"
     )]
     OwnFile {
         /// The file.

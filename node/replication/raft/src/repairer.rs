@@ -124,7 +124,7 @@ impl Repairer {
                 let files = self.damaged_files();
                 tracing::error!(
                     ?files,
-                    "the member starts with damaged files: reads of them fail. If no other member has them, put \
+                    "the member starts with damaged files: reads may fail. If no other member has them, put \
                      intact copies back, or run `reckon restore` on an empty node"
                 );
                 break;

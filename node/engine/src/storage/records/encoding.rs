@@ -23,12 +23,12 @@ pub(super) fn put_note(buf: &mut Vec<u8>, epoch_us: u64) {
 }
 
 /// The time in a note; `None` if the note is invalid.
-pub(super) fn read_note(note: &[u8]) -> Option<u64> {
+pub(in super::super) fn read_note(note: &[u8]) -> Option<u64> {
     Reader::new(note).varint().ok()
 }
 
 /// The time in a value; `None` if the value is invalid.
-pub(super) fn read_epoch_us(value: &[u8]) -> Option<u64> {
+pub(in super::super) fn read_epoch_us(value: &[u8]) -> Option<u64> {
     let mut reader = Reader::new(value);
     reader.varint().ok()?;
     reader.varint().ok()

@@ -16,6 +16,7 @@ mod join;
 mod reader;
 mod writer;
 
+pub(super) use encoding::{read_epoch_us, read_note};
 pub(super) use join::{JoinError, RecordsJoiner};
 pub use reader::{RecordsEntries, RecordsReader};
 pub use writer::{RecordsSummary, RecordsWriter};

@@ -4,6 +4,7 @@ use std::ops::{ControlFlow, Range};
 
 use bytes::Bytes;
 
+use super::super::checkpoint::RecordsMeta;
 use super::super::entries::Entries;
 use super::super::error::ReadError;
 use super::super::files::Files;
@@ -21,6 +22,13 @@ impl RecordsReader {
     /// Creates a reader for a file with a size of `bytes`. It does not open the file yet.
     pub fn new(files: &Files, path: impl Into<String>, bytes: u64) -> Self {
         Self { table: files.table(path.into(), Kind::Records, bytes) }
+    }
+
+    /// The reader of a file of a checkpoint.
+    pub(crate) fn of(files: &Files, meta: &RecordsMeta) -> Self {
+        let reader = Self::new(files, &meta.file.name, meta.file.bytes);
+        reader.table.expect_first_epoch_us(*meta.epochs_us.start());
+        reader
     }
 
     /// The file's path in the volume.

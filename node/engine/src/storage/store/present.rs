@@ -109,8 +109,9 @@ impl PresentEvents {
                     shared.check_running()?;
                 }
                 let stored = stored?;
-                if stored.end_position() > positions.end {
-                    let what = "a record ends behind the positions of the file";
+                if stored.first_position < positions.start || stored.end_position() > positions.end
+                {
+                    let what = "a record is outside the positions of the file";
                     return Err(ReadError::damaged(reader.path(), 0, what).into());
                 }
                 if stored.removed > 0 {

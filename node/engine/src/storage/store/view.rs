@@ -55,13 +55,12 @@ impl View {
                 let in_layer =
                     |positions: &std::ops::Range<u64>| positions.end <= run.positions.end;
                 while let Some(meta) = metas.next_if(|meta| in_layer(&meta.positions)) {
-                    let (name, bytes) = (&meta.file.name, meta.file.bytes);
-                    let reader = records.get(name.as_str()).map(|reader| Arc::clone(reader));
+                    let reader =
+                        records.get(meta.file.name.as_str()).map(|reader| Arc::clone(reader));
                     layer.records.push(SealedRecords {
                         positions: meta.positions.clone(),
                         last_epoch_us: *meta.epochs_us.end(),
-                        reader: reader
-                            .unwrap_or_else(|| Arc::new(RecordsReader::new(files, name, bytes))),
+                        reader: reader.unwrap_or_else(|| Arc::new(RecordsReader::of(files, meta))),
                     });
                 }
                 sealed.layers.push(layer);
@@ -88,7 +87,7 @@ impl Shared {
         let files = layer.map_or(&[][..], |layer| &layer.records);
         match files.get(files.partition_point(|file| file.positions.start < start)) {
             Some(file) if file.reader.path() == meta.file.name => file.reader.share(),
-            _ => RecordsReader::new(&self.files, &meta.file.name, meta.file.bytes),
+            _ => RecordsReader::of(&self.files, meta),
         }
     }
 }

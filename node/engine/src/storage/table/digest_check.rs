@@ -113,11 +113,13 @@ impl DigestCheck {
         Ok(Self { scan: Scan::new(table, end)?, checksums: Some(Vec::new()), failed_reads: 0 })
     }
 
-    /// Reads the next [`DIGEST_CHECK_STEP_BYTES`]. Returns `false` if the check has ended, or nobody reads the file any more.
+    /// Reads the next [`DIGEST_CHECK_STEP_BYTES`]. Returns `false` if the check has ended, or the file has no reader any more.
     pub fn advance(&mut self) -> bool {
-        if Arc::strong_count(self.scan.table()) == 1 || self.scan.table().is_retired() {
-            return false;
-        }
+        let table = self.scan.table();
+        Arc::strong_count(table) > 1 && !table.is_retired() && self.attempt_step()
+    }
+
+    fn attempt_step(&mut self) -> bool {
         self.read_step().unwrap_or_else(|error| {
             self.failed_reads += 1;
             let tries_again = error.retryable() && self.failed_reads < DIGEST_CHECK_READ_ATTEMPTS;
@@ -131,7 +133,7 @@ impl DigestCheck {
 
     /// Runs the check without pauses. Returns `false` if the disk does not deliver a block now.
     pub(super) fn try_to_finish(&mut self) -> bool {
-        while self.advance() {
+        while self.attempt_step() {
             if self.failed_reads == DIGEST_CHECK_QUICK_ATTEMPTS {
                 return false;
             }

@@ -3,7 +3,8 @@
 //!
 //! The checkpoint has the name of the file, and the name has the [`Stamp`] of the footer. The footer has the checksums of
 //! the roots, and each index block has those of the blocks below it. Files of releases up to 0.2.4 lack this chain, and are
-//! [compared with their digests](super::digest_check) instead.
+//! [compared with their digests](super::digest_check) instead. In their record files, the time of the first record of each
+//! block forms such a chain from the checkpoint on.
 
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -17,7 +18,7 @@ use super::super::error::ReadError;
 use super::super::files::Files;
 use super::super::names::{Label, Stamp};
 use super::super::volume::VolumeFile;
-use super::super::{blocking, waiting};
+use super::super::{blocking, records, waiting};
 use super::digest_check::{DigestCheck, Findings};
 use super::footer::{FOOTER_BYTES, Footer, Kind, Root};
 use super::index::read_address;
@@ -36,6 +37,8 @@ pub(super) struct TableFile {
     /// The number of the file in the cache and among the open handles.
     pub number: u64,
     pub findings: Findings,
+    /// The time of the first record, according to the checkpoint.
+    pub first_epoch_us: OnceLock<u64>,
     label: Label,
     end: OnceLock<End>,
     check_requested: Once,
@@ -62,6 +65,7 @@ impl TableFile {
             bytes,
             number: files.cache().file_number(),
             findings: Findings::default(),
+            first_epoch_us: OnceLock::new(),
             end: OnceLock::new(),
             check_requested: Once::new(),
             is_retired: AtomicBool::new(false),
@@ -124,27 +128,33 @@ impl TableFile {
         Ok(raw)
     }
 
-    /// Decodes a block of entries or of the index. In a record file, it must have the positions in the name.
-    pub fn parse(&self, offset: u64, raw: Bytes) -> Result<Entries, ReadError> {
-        let entries = Entries::parse(raw).map_err(|what| self.damaged(offset, what))?;
-        if let (Some(positions), Some(last)) = (&self.label.positions, entries.len().checked_sub(1))
-        {
-            let is_inside = |slot| {
+    /// Decodes a block of entries or of the index.
+    pub fn parse(&self, kind: BlockKind, at: Handle, raw: Bytes) -> Result<Entries, ReadError> {
+        let entries = Entries::parse(raw).map_err(|what| self.damaged(at.offset, what))?;
+        let Some(last) = entries.len().checked_sub(1) else { return Ok(entries) };
+        let has_positions = self.label.positions.as_ref().is_none_or(|positions| {
+            [0, last].into_iter().all(|slot| {
                 let key = entries.entry(slot).0.try_into();
                 key.is_ok_and(|key| positions.contains(&u64::from_be_bytes(key)))
-            };
-            if !is_inside(0) || !is_inside(last) {
-                return Err(self.damaged(offset, OTHER_FILE));
-            }
+            })
+        });
+        let first_epoch_us = match kind {
+            _ if at.first_epoch_us.is_none() => None,
+            BlockKind::Index => self.address(&entries, 0, at)?.first_epoch_us,
+            BlockKind::Entries | BlockKind::Filter => records::read_epoch_us(entries.entry(0).1),
+        };
+        if !has_positions || first_epoch_us != at.first_epoch_us {
+            return Err(self.damaged(at.offset, OTHER_FILE));
         }
         Ok(entries)
     }
 
     /// The address in an entry of the index block at `at`.
     pub fn address(&self, index: &Entries, slot: usize, at: Handle) -> Result<Handle, ReadError> {
-        read_address(index.entry(slot).1, at)
-            .map(|(handle, _)| handle)
-            .ok_or_else(|| self.damaged(at.offset, "an index entry has an invalid address"))
+        let (handle, note) = read_address(index.entry(slot).1, at)
+            .ok_or_else(|| self.damaged(at.offset, "an index entry has an invalid address"))?;
+        let first_epoch_us = at.first_epoch_us.and_then(|_| records::read_note(note));
+        Ok(Handle { first_epoch_us, ..handle })
     }
 
     /// The offset of the footer, which must have been read.
@@ -203,7 +213,7 @@ impl TableFile {
         self.refuse_other_file()?;
         let end = self.read_end()?;
         if end.needed_digest.is_some() {
-            self.check_positions(&end.footer)?;
+            self.check_root(&end.footer)?;
             if self.is_small() {
                 let mut check = DigestCheck::new(self, &end)?;
                 if !blocking::run(|| check.try_to_finish()) {
@@ -236,11 +246,11 @@ impl TableFile {
     }
 
     /// Reads the root of a record file, because some reads need only the footer.
-    fn check_positions(&self, footer: &Footer) -> Result<(), ReadError> {
+    fn check_root(&self, footer: &Footer) -> Result<(), ReadError> {
         if let (Kind::Records, Some(Root { handle, depth })) = (self.kind, footer.entries_root) {
             let kind = if depth == 0 { BlockKind::Entries } else { BlockKind::Index };
             let raw = self.read_block_with(kind, handle, &|it| self.read_at(handle.offset, it))?;
-            self.parse(handle.offset, raw)?;
+            self.parse(kind, handle, raw)?;
         }
         Ok(())
     }
@@ -269,13 +279,16 @@ impl TableFile {
         let mut stored = [0; FOOTER_BYTES];
         blocking::run(|| file.read_at(offset, &mut stored))
             .map_err(|source| self.io(offset, source))?;
-        let footer =
+        let mut footer =
             Footer::read(&stored, self.kind, bytes).map_err(|what| self.damaged(offset, what))?;
         let needed_digest = match self.label.stamp {
             Some(stamp) if !stored.ends_with(&stamp) => return Err(self.damaged(0, OTHER_FILE)),
             Some(_) if footer.has_checksums() => None,
             _ => self.label.digest,
         };
+        if let Some(root) = footer.entries_root.as_mut().filter(|_| needed_digest.is_some()) {
+            root.handle.first_epoch_us = self.first_epoch_us.get().copied();
+        }
         Ok(End { footer, stored, needed_digest })
     }
 }

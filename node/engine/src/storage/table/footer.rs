@@ -113,7 +113,7 @@ impl Footer {
 }
 
 fn put_root(bytes: &mut Vec<u8>, root: Option<Root>) {
-    let none = Root { handle: Handle { offset: 0, bytes: 0, checksum: None }, depth: 0 };
+    let none = Root { handle: Handle::at(0, 0), depth: 0 };
     let Root { handle, depth } = root.unwrap_or(none);
     bytes.put_u64_le(handle.offset);
     bytes.put_u32_le(handle.bytes);
@@ -121,7 +121,7 @@ fn put_root(bytes: &mut Vec<u8>, root: Option<Root>) {
 }
 
 fn get_root(fields: &mut &[u8]) -> Result<Option<Root>, String> {
-    let handle = Handle { offset: fields.get_u64_le(), bytes: fields.get_u32_le(), checksum: None };
+    let handle = Handle::at(fields.get_u64_le(), fields.get_u32_le());
     let depth = fields.get_u8();
     if depth > DEPTH_MAX {
         return Err(format!("the footer has tree depth {depth}, must be at most {DEPTH_MAX}"));

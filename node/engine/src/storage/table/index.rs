@@ -103,8 +103,11 @@ pub(super) fn read_address(value: &[u8], index: Handle) -> Option<(Handle, &[u8]
     let bytes = reader.varint_u32().ok()?;
     // Either all addresses of a tree have checksums, or none.
     if index.checksum.is_none() {
-        return Some((Handle { offset, bytes, checksum: None }, reader.rest()));
+        return Some((Handle::at(offset, bytes), reader.rest()));
     }
     let (note, checksum) = reader.rest().split_last_chunk()?;
-    Some((Handle { offset, bytes, checksum: Some(u32::from_le_bytes(*checksum)) }, note))
+    Some((
+        Handle { checksum: Some(u32::from_le_bytes(*checksum)), ..Handle::at(offset, bytes) },
+        note,
+    ))
 }

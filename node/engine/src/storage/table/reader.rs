@@ -45,6 +45,11 @@ impl TableReader {
         Self { file: TableFile::new(files, path, kind, bytes), bytes, filter: RwLock::default() }
     }
 
+    /// Must precede the first read.
+    pub fn expect_first_epoch_us(&self, epoch_us: u64) {
+        self.file.first_epoch_us.get_or_init(|| epoch_us);
+    }
+
     /// Another reader of the open file. What either learns about the file holds for both.
     pub fn share(&self) -> Self {
         Self { file: Arc::clone(&self.file), bytes: self.bytes, filter: RwLock::default() }
@@ -295,7 +300,7 @@ impl TableReader {
             None => {}
         }
         let raw = self.file.read_block(kind, handle)?;
-        let entries = Arc::new(self.file.parse(handle.offset, raw)?);
+        let entries = Arc::new(self.file.parse(kind, handle, raw)?);
         if is_useful(&entries) {
             self.cache().insert(
                 self.file.number,

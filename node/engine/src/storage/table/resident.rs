@@ -102,7 +102,7 @@ mod tests {
             }
             let entries = Entries::parse(builder.raw().to_vec().into()).unwrap();
             let expected = keys.iter().rposition(|key| *key <= wanted);
-            let root = Root { handle: Handle { offset: 0, bytes: 0, checksum: None }, depth: 1 };
+            let root = Root { handle: Handle::at(0, 0), depth: 1 };
             prop_assert_eq!(FilterIndex::new(root, Arc::new(entries)).find(&wanted), expected);
         }
     }

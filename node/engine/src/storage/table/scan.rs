@@ -60,7 +60,7 @@ pub(super) struct ReadBlock {
     pub header: Header,
     /// The block as stored in the file, including its header.
     pub stored: Bytes,
-    offset: u64,
+    at: Handle,
     /// The decompressed contents.
     raw: Bytes,
 }
@@ -112,11 +112,11 @@ impl Scan {
         while let Some(block) = self.next_block()? {
             // A valid block of entries has at least one entry.
             if block.header.kind == BlockKind::Entries && !block.raw.is_empty() {
-                let entries = self.table.parse(block.offset, block.raw)?;
+                let entries = self.table.parse(BlockKind::Entries, block.at, block.raw)?;
                 // A merge would fail at such a key, before the digest can name the damaged file.
                 let previous = self.last_key.replace(entries.shared(entries.len() - 1).0);
                 if previous.is_some_and(|key| &*key >= entries.entry(0).0) {
-                    return Err(self.table.damaged(block.offset, OTHER_FILE));
+                    return Err(self.table.damaged(block.at.offset, OTHER_FILE));
                 }
                 return Ok(Some((entries, block.stored)));
             }
@@ -150,7 +150,7 @@ impl Scan {
         let bytes = HEADER_BYTES + header.stored_bytes;
         self.read_ahead(bytes)?;
         let stored = self.ahead.slice(..bytes);
-        let mut at = Handle { offset, bytes: bytes as u32, checksum: None };
+        let mut at = Handle::at(offset, bytes as u32);
         match &mut self.proof {
             Proof::Index(coming) => {
                 let leaf = next_leaf(coming, &self.table, &*self.file)?;
@@ -169,7 +169,7 @@ impl Scan {
         let raw = self.table.decode(header.kind, at, &stored)?;
         self.ahead = self.ahead.slice(bytes..);
         self.offset += bytes as u64;
-        Ok(Some(ReadBlock { header, stored, offset, raw }))
+        Ok(Some(ReadBlock { header, stored, at, raw }))
     }
 
     fn check_end(&self) -> Result<(), ReadError> {
@@ -231,7 +231,7 @@ fn next_leaf(
         let Some(depth) = depth.checked_sub(1) else { return Ok(Some(handle)) };
         let read = |buffer: &mut [u8]| file.read_at(handle.offset, buffer);
         let raw = table.read_block_with(BlockKind::Index, handle, &read)?;
-        let index = table.parse(handle.offset, raw)?;
+        let index = table.parse(BlockKind::Index, handle, raw)?;
         coming.pop();
         for slot in (0..index.len()).rev() {
             coming.push(Root { handle: table.address(&index, slot, handle)?, depth });

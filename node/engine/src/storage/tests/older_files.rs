@@ -5,12 +5,16 @@ use std::sync::Arc;
 use ring::digest::{SHA256, digest};
 
 use super::swapped::{
-    FOOTER_BYTES, assert_damaged, files_of, lookalikes, overwrite_blocks, run_key, write_noise,
+    FOOTER_BYTES, assert_damaged, files_of, lookalikes, noise, overwrite_blocks, run_key,
+    write_noise,
 };
+use crate::event::{EventDraft, StoredRecord, encode_record};
 use crate::limits::{DIGEST_CHECK_QUICK_ATTEMPTS, UNSTAMPED_RUN_CHECK_BYTES_MAX};
 use crate::storage::block::{self, HEADER_BYTES, Header};
 use crate::storage::volume::Volume as _;
-use crate::storage::{Files, RecordsReader, RunReader, Sealed, names};
+use crate::storage::{
+    FileMeta, Files, RecordsMeta, RecordsReader, RecordsWriter, RunReader, Sealed, names,
+};
 use crate::testing::{Calls, Fault, FaultyVolume};
 
 /// The bytes of a footer that release 0.2.4 uses, without its checksum.
@@ -198,4 +202,47 @@ fn positions_identify_records() {
     let wrong = format!("{positions}-{digest}");
     disk.rename(&other, &wrong).unwrap();
     assert_damaged(RecordsReader::new(&files, &wrong, file.bytes).len(), &wrong);
+}
+
+/// A record file with a block for each event. The sizes of the blocks do not depend on the time.
+fn write_records(disk: &FaultyVolume, events: u64, epoch_us: u64) -> RecordsMeta {
+    let positions = 0..events;
+    let path = format!("{}-s", names::records_prefix(&positions));
+    disk.make_folder(names::RECORDS_FOLDER).unwrap();
+    let mut writer = RecordsWriter::create(disk, &path).unwrap();
+    let data = noise(epoch_us, 9_000);
+    for position in positions.clone() {
+        let event = EventDraft::new(uuid::Uuid::max(), "Noted", &data);
+        let stored = StoredRecord {
+            record: encode_record("stream", &[event]).unwrap(),
+            first_position: position,
+            first_version: position,
+            epoch_us: epoch_us + position,
+            removed: 0,
+        };
+        writer.push(&stored).unwrap();
+    }
+    let written = writer.finish().unwrap().file;
+    let file =
+        FileMeta { name: make_older(disk, &path), bytes: written.bytes, digest: written.digest };
+    RecordsMeta { file, positions, epochs_us: epoch_us..=epoch_us + events - 1 }
+}
+
+/// The digest decides nothing here: the small file also has a broken block, and the large one awaits its check.
+#[test]
+fn times_identify_records_of_a_twin_store() {
+    for events in [3, 1_000] {
+        let disk = FaultyVolume::default();
+        let [own, twin] = [100_000, 100_001].map(|epoch_us| write_records(&disk, events, epoch_us));
+        let reader = |meta| RecordsReader::of(&files_of(&disk), meta);
+        disk.overwrite(&own.file.name, 0, &disk.contents(&twin.file.name)[..12_000]);
+        let overwritten = reader(&own);
+        assert_damaged(overwritten.at_or_after(0).map(drop), &own.file.name);
+        for position in 2..events {
+            let stored = overwritten.at_or_after(position).unwrap().unwrap();
+            assert_eq!(stored.epoch_us, 100_000 + position);
+        }
+        let replaced = RecordsMeta { file: twin.file, ..own.clone() };
+        assert_damaged(reader(&replaced).len(), &replaced.file.name);
+    }
 }

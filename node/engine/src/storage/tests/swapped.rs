@@ -51,7 +51,7 @@ pub fn run_key(number: u64) -> Vec<u8> {
     [keys::tallied_seal(number).as_slice(), &noise(number, 1_000)].concat()
 }
 
-fn noise(seed: u64, bytes: usize) -> Vec<u8> {
+pub fn noise(seed: u64, bytes: usize) -> Vec<u8> {
     let mut noise = vec![0; bytes];
     blake3::Hasher::new().update(&seed.to_le_bytes()).finalize_xof().fill(&mut noise);
     noise
