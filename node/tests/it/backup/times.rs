@@ -107,7 +107,8 @@ async fn quiet_time_between_backups_has_no_notice() {
     let (position, notices) = plan(node, &url, busy_us).await.expect("a plan");
     assert!(position == first && notices[0].contains("may lack events"), "{notices:?}");
 
-    reckon(node, &["subscription", "create", "billing", "--stream", "a"]);
+    // Unlike a new subscription, this change adds no system event.
+    reckon(node, &["backup", "take-over"]);
     let changed_us = now_us();
     append(node, "a").await;
     back_up(node, &url).await.expect("a backup");

@@ -18,7 +18,9 @@ impl From<&NodeProcess> for Calls {
     /// Must be called inside a Tokio runtime.
     fn from(node: &NodeProcess) -> Self {
         let address = node.endpoint();
-        let channel = Endpoint::from_shared(format!("http://{address}")).unwrap().connect_lazy();
+        let endpoint = Endpoint::from_shared(format!("http://{address}")).unwrap();
+        // Tests leave a hundred streams unread. These must not fill the window that all calls share.
+        let channel = endpoint.initial_connection_window_size(1 << 30).connect_lazy();
         let bytes_max = 16 << 20;
         Self {
             streams: StreamsClient::new(channel.clone()).max_decoding_message_size(bytes_max),
