@@ -4,7 +4,6 @@ use std::ops::{ControlFlow, Range};
 use std::sync::{Arc, OnceLock};
 
 use super::error::ReadError;
-use super::names::Label;
 use super::records::RecordsReader;
 use super::run::RunReader;
 use crate::event::StoredRecord;
@@ -81,8 +80,8 @@ impl Sealed {
         // The sizes of large runs without a stamp nearly always differ. Otherwise only the digest tells them apart.
         for run in self.runs().filter(|run| run.bytes() > UNSTAMPED_RUN_CHECK_BYTES_MAX) {
             let of_same_size = self.runs().filter(|other| other.bytes() == run.bytes());
-            if Label::of(run.path()).stamp.is_none() && of_same_size.count() > 1 {
-                let _ = run.verify();
+            if of_same_size.count() > 1 {
+                let _ = run.finish_digest_check();
             }
         }
     }

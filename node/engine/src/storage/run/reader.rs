@@ -58,11 +58,8 @@ impl RunReader {
 
     /// Whether the event id is within the bounds of the run's ids. `false` is certain. Reads only the footer.
     pub fn may_have_id(&self, id: &[u8; 16]) -> Result<bool, ReadError> {
-        if let Some(ids) = self.ids.get() {
-            return Ok(ids.may_have(id));
-        }
-        let ids = IdBounds::from_properties(self.table.properties()?);
-        Ok(self.ids.get_or_init(|| ids).may_have(id))
+        let properties = self.table.properties()?;
+        Ok(self.ids.get_or_init(|| IdBounds::from_properties(properties)).may_have(id))
     }
 
     /// The value of a key.
@@ -139,6 +136,8 @@ impl RunReader {
     /// The positions of the seals that have written categories and tallies, in order. Seals below feature level 7 have
     /// not.
     pub fn tallied_seals(&self) -> Result<&[Range<u64>], ReadError> {
+        // Fails once the file is known to be another one.
+        self.table.properties()?;
         if let Some(seals) = self.tallied.get() {
             return Ok(seals);
         }
@@ -176,6 +175,11 @@ impl RunReader {
     /// Reads and checks every byte of the file.
     pub fn verify(&self) -> Result<(), ReadError> {
         self.table.verify()
+    }
+
+    /// Fails if a run of an older release has the contents of another one. Reads it whole, unless that was done before.
+    pub(crate) fn finish_digest_check(&self) -> Result<(), ReadError> {
+        self.table.finish_digest_check()
     }
 
     pub(crate) fn release_filter(&self) {

@@ -25,6 +25,8 @@ use crate::limits::{
 /// What the digest has shown about a file.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
+    /// A check has ended, with any result.
+    is_checked: AtomicBool,
     is_other_file: AtomicBool,
     /// Those of all blocks, sorted. A checksum also covers the offset of its block.
     checksums: OnceLock<Box<[u32]>>,
@@ -49,6 +51,10 @@ pub struct DigestCheck {
 }
 
 impl Findings {
+    pub fn is_checked(&self) -> bool {
+        self.is_checked.load(Ordering::Acquire)
+    }
+
     pub fn is_other_file(&self) -> bool {
         self.is_other_file.load(Ordering::Relaxed)
     }
@@ -84,13 +90,16 @@ impl DigestChecks {
         check.ok()
     }
 
-    /// Runs come first: the blocks of record files are also compared with their positions.
+    /// Small files come first, and then runs: the blocks of record files are also compared with their positions.
     pub(super) fn request(&self, table: &Arc<TableFile>) {
         let mut waiting = self.waiting.lock();
-        match table.kind {
-            Kind::Run => waiting.push_front(Arc::downgrade(table)),
-            Kind::Records => waiting.push_back(Arc::downgrade(table)),
-        }
+        let is_small = |other: &&Weak<TableFile>| other.upgrade().is_none_or(|it| it.is_small());
+        let place = if table.is_small() || table.kind == Kind::Run {
+            waiting.iter().take_while(is_small).count()
+        } else {
+            waiting.len()
+        };
+        waiting.insert(place, Arc::downgrade(table));
     }
 
     pub(super) fn release(&self, findings: &Findings) {
@@ -116,11 +125,12 @@ impl DigestCheck {
     /// Reads the next [`DIGEST_CHECK_STEP_BYTES`]. Returns `false` if the check has ended, or the file has no reader any more.
     pub fn advance(&mut self) -> bool {
         let table = self.scan.table();
-        Arc::strong_count(table) > 1 && !table.is_retired() && self.attempt_step()
+        let is_needed = Arc::strong_count(table) > 1 && !table.is_retired();
+        is_needed && !table.findings.is_checked() && self.attempt_step()
     }
 
     fn attempt_step(&mut self) -> bool {
-        self.read_step().unwrap_or_else(|error| {
+        let continues = self.read_step().unwrap_or_else(|error| {
             self.failed_reads += 1;
             let tries_again = error.retryable() && self.failed_reads < DIGEST_CHECK_READ_ATTEMPTS;
             if !tries_again {
@@ -128,7 +138,11 @@ impl DigestCheck {
                 self.scan.table().report();
             }
             tries_again
-        })
+        });
+        if !continues {
+            self.scan.table().findings.is_checked.store(true, Ordering::Release);
+        }
+        continues
     }
 
     /// Runs the check without pauses. Returns `false` if the disk does not deliver a block now.

@@ -148,6 +148,11 @@ impl TableReader {
         Scan::new(&self.file, self.file.end()?)
     }
 
+    /// See [`TableFile::finish_digest_check`].
+    pub fn finish_digest_check(&self) -> Result<(), ReadError> {
+        self.file.finish_digest_check()
+    }
+
     /// Reads and checks every byte of the file.
     pub fn verify(&self) -> Result<(), ReadError> {
         let (footer, entries) = (self.footer()?, self.scan()?.count_entries()?);

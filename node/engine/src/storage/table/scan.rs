@@ -67,7 +67,7 @@ pub(super) struct ReadBlock {
 
 impl Scan {
     pub(super) fn new(table: &Arc<TableFile>, end: &End) -> Result<Self, ReadError> {
-        let proof = match end.needed_digest.filter(|_| !table.findings.has_checksums()) {
+        let proof = match end.needed_digest {
             Some(expected) => {
                 let blocks = Digest(digest::Context::new(&digest::SHA256));
                 Proof::Digest(Box::new(PartialDigest { blocks, footer: end.stored, expected }))

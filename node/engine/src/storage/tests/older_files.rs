@@ -85,10 +85,27 @@ fn large_run_is_refused_after_background_check() {
     let twins = Twins::new(LARGE);
     twins.swap();
     let reader = twins.reader(&twins.own);
+    reader.may_have_id(&[0; 16]).unwrap();
     reader.may_contain(&run_key(0)).unwrap();
     twins.disk.fail(Calls::Reads, 5, 1, Fault::Eio);
     assert_eq!(twins.finish_checks(), [&*twins.own]);
     assert_damaged(reader.may_contain(&run_key(0)), &twins.own);
+    assert_damaged(reader.may_have_id(&[0; 16]), &twins.own);
+}
+
+#[test]
+fn check_is_finished_on_request_and_once() {
+    let twins = Twins::new(LARGE);
+    let [checked, unchecked] = [(); 2].map(|()| twins.reader(&twins.own));
+    checked.finish_digest_check().unwrap();
+    unchecked.len().unwrap();
+    twins.disk.fail(Calls::Reads, 0, u64::MAX, Fault::Eio);
+    checked.finish_digest_check().unwrap();
+    assert!(unchecked.finish_digest_check().unwrap_err().retryable());
+
+    let twins = Twins::new(LARGE);
+    twins.swap();
+    assert_damaged(twins.reader(&twins.own).finish_digest_check(), &twins.own);
 }
 
 #[test]
