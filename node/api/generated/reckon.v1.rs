@@ -5123,13 +5123,16 @@ pub struct DeleteArchivesRequest {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct DeleteArchivesResponse {
-    /// The deleted archives. The leader deletes an object in the background once it contains no other archive. A restored
-    /// store never deletes objects of its origin.
+    /// The deleted archives. The leader deletes an object once it contains no other archive. A restored store never
+    /// deletes objects of its origin.
     #[prost(message, repeated, tag = "1")]
     pub archives: ::prost::alloc::vec::Vec<Archive>,
     /// Whether the request must be repeated for further archives.
     #[prost(bool, tag = "2")]
     pub has_more: bool,
+    /// Why objects with the bytes of these archives still exist, in sentences for people. Empty: they are deleted.
+    #[prost(string, repeated, tag = "3")]
+    pub notices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestoreArchiveRequest {
@@ -5924,6 +5927,9 @@ pub struct StatusResponse {
     /// Unless it is intact, the member abstains from elections, and `stall` names the cause.
     #[prost(enumeration = "FolderState", tag = "48")]
     pub folder_state: i32,
+    /// With `replaced`: the id of the new store. Empty: this node has not read it from the backup location yet.
+    #[prost(string, tag = "49")]
+    pub successor: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupAttempts {
@@ -7553,14 +7559,14 @@ pub struct CreateBackupRequest {
     #[prost(enumeration = "Verification", tag = "2")]
     pub verification: i32,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateBackupResponse {
     #[prost(oneof = "create_backup_response::Message", tags = "1, 2")]
     pub message: ::core::option::Option<create_backup_response::Message>,
 }
 /// Nested message and enum types in `CreateBackupResponse`.
 pub mod create_backup_response {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Message {
         #[prost(message, tag = "1")]
         Progress(super::BackupProgress),
@@ -7580,7 +7586,7 @@ pub struct BackupProgress {
     #[prost(uint64, tag = "3")]
     pub bytes_done: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreatedBackup {
     #[prost(message, optional, tag = "1")]
     pub backup: ::core::option::Option<Backup>,
@@ -7590,7 +7596,7 @@ pub struct CreatedBackup {
     #[prost(uint64, tag = "3")]
     pub uploaded_files: u64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Backup {
     #[prost(string, tag = "1")]
     pub id: ::prost::alloc::string::String,
@@ -7646,7 +7652,7 @@ pub struct Backup {
     pub increments: ::core::option::Option<Increments>,
 }
 /// A chain of increments. Each of them is a point that can be restored.
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Increments {
     #[prost(uint64, tag = "1")]
     pub count: u64,
@@ -7662,6 +7668,22 @@ pub struct Increments {
     /// The next increment is missing, so later ones cannot be restored.
     #[prost(bool, tag = "6")]
     pub is_broken: bool,
+    /// The first 100 increments that cover more than twelve seals, as after an outage of the location.
+    #[prost(message, repeated, tag = "7")]
+    pub gaps: ::prost::alloc::vec::Vec<PointGap>,
+}
+/// Two successive points. No state between them can be restored.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PointGap {
+    #[prost(uint64, tag = "1")]
+    pub from_position: u64,
+    #[prost(uint64, tag = "2")]
+    pub to_position: u64,
+    /// The times of their last events, in microseconds since 1970 UTC.
+    #[prost(uint64, tag = "3")]
+    pub from_us: u64,
+    #[prost(uint64, tag = "4")]
+    pub to_us: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ListBackupsRequest {
@@ -7684,6 +7706,9 @@ pub struct ListBackupsResponse {
     >,
     #[prost(string, tag = "3")]
     pub cluster_id: ::prost::alloc::string::String,
+    /// The id of the store that has replaced this one by a promotion. Empty: there is none.
+    #[prost(string, tag = "4")]
+    pub successor: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct VerifyBackupRequest {
@@ -7698,14 +7723,14 @@ pub struct VerifyBackupRequest {
     #[prost(enumeration = "Verification", tag = "4")]
     pub verification: i32,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VerifyBackupResponse {
     #[prost(oneof = "verify_backup_response::Message", tags = "1, 2")]
     pub message: ::core::option::Option<verify_backup_response::Message>,
 }
 /// Nested message and enum types in `VerifyBackupResponse`.
 pub mod verify_backup_response {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Message {
         #[prost(message, tag = "1")]
         Progress(super::BackupProgress),
@@ -7760,6 +7785,35 @@ pub struct PruneBackupsResponse {
     pub removed_files: u64,
     #[prost(uint64, tag = "4")]
     pub removed_bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TidyBackupsRequest {
+    #[prost(string, tag = "1")]
+    pub url: ::prost::alloc::string::String,
+    /// The id of the replaced store. Absent: the source of this store.
+    #[prost(string, tag = "2")]
+    pub cluster_id: ::prost::alloc::string::String,
+    /// Returns what would be deleted, but deletes nothing.
+    #[prost(bool, tag = "3")]
+    pub dry_run: bool,
+    /// Continues although the backups may have events that the promotion has lost.
+    #[prost(bool, tag = "4")]
+    pub discard_lost_events: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct TidyBackupsResponse {
+    #[prost(string, tag = "1")]
+    pub cluster_id: ::prost::alloc::string::String,
+    /// As in PruneBackupsResponse.
+    #[prost(string, repeated, tag = "2")]
+    pub removed: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(uint64, tag = "3")]
+    pub removed_files: u64,
+    #[prost(uint64, tag = "4")]
+    pub removed_bytes: u64,
+    /// The bucket may keep versions of the deleted objects.
+    #[prost(bool, tag = "5")]
+    pub has_versions: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct TakeOverRequest {
@@ -7840,7 +7894,8 @@ pub struct RestoredStore {
     pub from_cluster_id: ::prost::alloc::string::String,
     #[prost(string, tag = "5")]
     pub backup_id: ::prost::alloc::string::String,
-    /// All events below this position were restored. The next event gets this position.
+    /// All events below this position were restored. The next event gets this position: it may be a system
+    /// event with a later revocation.
     #[prost(uint64, tag = "6")]
     pub position: u64,
     /// The time of the last restored event, in microseconds since 1970 UTC. 0: the backup has no events.
@@ -7859,7 +7914,7 @@ pub struct PlanRestoreRequest {
     #[prost(message, optional, tag = "1")]
     pub restore: ::core::option::Option<RestoreRequest>,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PlanRestoreResponse {
     /// Its `bytes` include the backup and the increments before it.
     #[prost(message, optional, tag = "1")]
@@ -8146,6 +8201,25 @@ pub mod backups_client {
                     .await?,
             )
         }
+        /// Deletes the backups and keys of a store that this one has replaced by a promotion. Its archives stay, and so do the
+        /// files that close it. This store must have a complete backup, at `url` or at the location of its continuous backup.
+        pub async fn tidy(
+            &mut self,
+            request: impl tonic::IntoRequest<super::TidyBackupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TidyBackupsResponse>,
+            tonic::Status,
+        > {
+            let request = request.into_request().map(crate::calls::codec::outgoing);
+            crate::calls::client::decode(
+                crate::calls::client::unary(
+                        &mut self.inner,
+                        request,
+                        "/reckon.v1.Backups/Tidy",
+                    )
+                    .await?,
+            )
+        }
         /// Declares that this store has replaced the store that it was copied from, or an earlier store with its cluster id.
         /// It may then delete that store's archives and change its backups at `url`. The other store no longer can. Also
         /// opens a store that a promotion has closed. Needs feature level 7.
@@ -8305,6 +8379,15 @@ pub mod backups_server {
             tonic::Response<super::PruneBackupsResponse>,
             tonic::Status,
         >;
+        /// Deletes the backups and keys of a store that this one has replaced by a promotion. Its archives stay, and so do the
+        /// files that close it. This store must have a complete backup, at `url` or at the location of its continuous backup.
+        async fn tidy(
+            &self,
+            request: tonic::Request<super::TidyBackupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::TidyBackupsResponse>,
+            tonic::Status,
+        >;
         /// Declares that this store has replaced the store that it was copied from, or an earlier store with its cluster id.
         /// It may then delete that store's archives and change its backups at `url`. The other store no longer can. Also
         /// opens a store that a promotion has closed. Needs feature level 7.
@@ -8459,6 +8542,9 @@ pub mod backups_server {
                 }
                 "/reckon.v1.Backups/Prune" => {
                     settings.unary(req, &self.inner, |it, req| T::prune(it, req))
+                }
+                "/reckon.v1.Backups/Tidy" => {
+                    settings.unary(req, &self.inner, |it, req| T::tidy(it, req))
                 }
                 "/reckon.v1.Backups/TakeOver" => {
                     settings.unary(req, &self.inner, |it, req| T::take_over(it, req))

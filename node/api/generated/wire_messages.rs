@@ -262,6 +262,8 @@ crate::wire_messages! {
     SumResponse,
     TakeOverRequest,
     TakeOverResponse,
+    TidyBackupsRequest,
+    TidyBackupsResponse,
     TombstoneRequest,
     TombstoneResponse,
     TransferLeaderRequest,

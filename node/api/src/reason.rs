@@ -168,7 +168,7 @@ reasons! {
     /// the request.
     Damaged = "DAMAGED", DataLoss;
     /// The backup repository refused a request or could not be reached, or the work was interrupted; no incomplete
-    /// backup is listed.
+    /// backup is listed. With `lasting`, the node lacks a right, and a retry does not help.
     BackupFailed = "BACKUP_FAILED", Unavailable;
     /// This node is already working on a backup, or another node is working on the same backups.
     BackupBusy = "BACKUP_BUSY", Unavailable;
@@ -182,7 +182,7 @@ reasons! {
     KeyNotFound = "KEY_NOT_FOUND", NotFound;
     /// The encryption key of the stream is erased; `key` is its name. Appends are accepted again after it is renewed.
     KeyErased = "KEY_ERASED", FailedPrecondition;
-    /// A node does not have a master key that the request needs.
+    /// A node does not have a master key that the request needs. With `lasting`, a retry does not help.
     KeyUnavailable = "KEY_UNAVAILABLE", Unavailable;
     /// The key is erased in the store, but may remain at a backup location. The store keeps trying; repeat the request
     /// until it succeeds.

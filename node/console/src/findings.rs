@@ -50,10 +50,17 @@ pub fn of_store(overview: &v1::OverviewResponse, now_us: u64) -> Vec<Finding> {
             _ => found.push(Finding::bad("split brain", text)),
         }
     }
-    if overview.members.iter().any(|member| member.replaced) {
+    if let Some(successor) =
+        overview.members.iter().filter(|it| it.replaced).map(|it| &it.successor).max()
+    {
+        let pointer = if successor.is_empty() {
+            String::new()
+        } else {
+            format!(" Use the store {successor}.")
+        };
         found.push(Finding::bad(
             "closed",
-            "A standby has replaced this store, so it refuses clients.",
+            format!("A standby has replaced this store, so it refuses clients.{pointer}"),
         ));
     }
     for member in &overview.members {

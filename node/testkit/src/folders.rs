@@ -12,6 +12,8 @@ pub fn sorted_entries(folder: &Path) -> Vec<PathBuf> {
 
 pub fn only_folder(path: &Path) -> PathBuf {
     let mut folders = sorted_entries(path);
+    // MinIO also has a folder for each object, such as the tombstone of a replaced store.
+    folders.retain(|entry| entry.extension().is_none_or(|it| it != "json"));
     assert_eq!(folders.len(), 1, "{folders:?}");
     folders.remove(0)
 }

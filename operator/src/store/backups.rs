@@ -19,8 +19,11 @@ use tonic::{Code, Request, Status, Streaming};
 use crate::nodes::with_timeout;
 use crate::store::plan::{Ended, Failure, Job, JobKind, whole_seconds};
 
-/// The timeout for listing or pruning the backups of a store.
+/// The timeout for listing the backups of a store.
 const LIST_TIMEOUT: Duration = Duration::from_mins(5);
+
+/// The timeout for a prune. Some object stores need one request for each of a day's 17,280 increments.
+const PRUNE_TIMEOUT: Duration = Duration::from_hours(1);
 
 /// A job fails if the node reports no progress for this time.
 const IDLE_TIMEOUT: Duration = Duration::from_mins(10);
@@ -192,7 +195,7 @@ async fn prune(
         window_ms: millis(window).unwrap_or(0),
         dry_run: false,
     };
-    with_timeout(LIST_TIMEOUT, |it| client.prune(it), request).await
+    with_timeout(PRUNE_TIMEOUT, |it| client.prune(it), request).await
 }
 
 async fn restore(

@@ -901,6 +901,15 @@ pub mod backups_server {
         > {
             Err(tonic::Status::unimplemented("Not yet implemented"))
         }
+        async fn tidy(
+            &self,
+            request: tonic::Request<crate::v1::TidyBackupsRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::TidyBackupsResponse>,
+            tonic::Status,
+        > {
+            Err(tonic::Status::unimplemented("Not yet implemented"))
+        }
         async fn take_over(
             &self,
             request: tonic::Request<crate::v1::TakeOverRequest>,
@@ -1046,6 +1055,9 @@ pub mod backups_server {
                 }
                 "/reckon.v1.Backups/Prune" => {
                     settings.unary(req, &self.inner, |it, req| T::prune(it, req))
+                }
+                "/reckon.v1.Backups/Tidy" => {
+                    settings.unary(req, &self.inner, |it, req| T::tidy(it, req))
                 }
                 "/reckon.v1.Backups/TakeOver" => {
                     settings.unary(req, &self.inner, |it, req| T::take_over(it, req))

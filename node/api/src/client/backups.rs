@@ -41,6 +41,8 @@ calls! { backups;
     /// Deletes the backups that the request does not keep, and the files that no other backup uses. If the first answer
     /// is lost, the retry reports only what was left to delete.
     call_while_advancing prune_backups = prune(PruneBackupsRequest) -> PruneBackupsResponse;
+    /// Deletes the backups of a store that this one has replaced, except for the files that keep it closed.
+    call_while_advancing tidy_backups = tidy(TidyBackupsRequest) -> TidyBackupsResponse;
     /// Returns the point that a restore would select, and what it lacks. Changes nothing.
     call_while_advancing plan_restore = plan_restore(PlanRestoreRequest) -> PlanRestoreResponse;
     /// Declares that this store has replaced the one that it was copied from, and makes it the owner of its backups.

@@ -81,7 +81,9 @@ impl Error {
     pub fn retryable(&self) -> bool {
         match self {
             Self::InvalidRequest { .. } | Self::Protocol { .. } => false,
-            Self::Refused { reason: Some(reason), .. } => reason.retryable(),
+            Self::Refused { reason: Some(reason), .. } => {
+                reason.retryable() && self.value("lasting").is_none()
+            }
             // This status comes from a proxy or from the transport, not from a Reckon node.
             Self::Refused { code, reason: None, .. } => *code == Code::Unavailable,
             Self::Unreachable { .. } | Self::TimedOut { .. } | Self::GaveUp { .. } => true,

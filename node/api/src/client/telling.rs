@@ -56,6 +56,7 @@ fn rank(error: &Error) -> Rank {
         Error::TimedOut { .. } => Rank::Timeout,
         _ => match error.reason() {
             Some(Reason::DeadlineExceeded) => Rank::Timeout,
+            Some(Reason::ArchiveFailed) if error.value("cause") == Some("timeout") => Rank::Timeout,
             Some(
                 Reason::NotInitialised
                 | Reason::NotReady

@@ -137,9 +137,11 @@ impl Archive {
                 let request = v1::DeleteArchivesRequest { stream_id: stream, before_version };
                 let mut progress = ProgressLine::start();
                 let mut deleted = Vec::new();
+                let mut notices = std::collections::BTreeSet::new();
                 loop {
                     let page = client.delete_archives(request.clone()).await?;
                     deleted.extend(page.archives);
+                    notices.extend(page.notices);
                     progress.show(|| format!("{} deleted", count(deleted.len() as u64, "archive")));
                     if !page.has_more {
                         break;
@@ -150,6 +152,7 @@ impl Archive {
                         "no archive matches: `reckon archive list` shows those of a stream",
                     )?;
                 }
+                output.notices(notices)?;
                 print_total(&deleted, "deleted", output)
             }
         }

@@ -66,6 +66,7 @@ fn irreversible_commands_ask_before_their_first_call() {
         "backup delete a --to file:///a",
         "backup prune --to file:///a --keep-last 1",
         "backup take-over",
+        "backup tidy --to file:///backups",
         "members remove a",
         "members replace a",
         "aside delete a",

@@ -676,11 +676,13 @@ func (x *DeleteArchivesRequest) GetBeforeVersion() uint64 {
 
 type DeleteArchivesResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The deleted archives. The leader deletes an object in the background once it contains no other archive. A restored
-	// store never deletes objects of its origin.
+	// The deleted archives. The leader deletes an object once it contains no other archive. A restored store never
+	// deletes objects of its origin.
 	Archives []*Archive `protobuf:"bytes,1,rep,name=archives,proto3" json:"archives,omitempty"`
 	// Whether the request must be repeated for further archives.
-	HasMore       bool `protobuf:"varint,2,opt,name=has_more,json=hasMore,proto3" json:"has_more,omitempty"`
+	HasMore bool `protobuf:"varint,2,opt,name=has_more,json=hasMore,proto3" json:"has_more,omitempty"`
+	// Why objects with the bytes of these archives still exist, in sentences for people. Empty: they are deleted.
+	Notices       []string `protobuf:"bytes,3,rep,name=notices,proto3" json:"notices,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -727,6 +729,13 @@ func (x *DeleteArchivesResponse) GetHasMore() bool {
 		return x.HasMore
 	}
 	return false
+}
+
+func (x *DeleteArchivesResponse) GetNotices() []string {
+	if x != nil {
+		return x.Notices
+	}
+	return nil
 }
 
 type RestoreArchiveRequest struct {
@@ -935,10 +944,11 @@ const file_reckon_v1_archives_proto_rawDesc = "" +
 	"\x0fnext_page_token\x18\x02 \x01(\tR\rnextPageToken\"[\n" +
 	"\x15DeleteArchivesRequest\x12\x1b\n" +
 	"\tstream_id\x18\x01 \x01(\tR\bstreamId\x12%\n" +
-	"\x0ebefore_version\x18\x02 \x01(\x04R\rbeforeVersion\"c\n" +
+	"\x0ebefore_version\x18\x02 \x01(\x04R\rbeforeVersion\"}\n" +
 	"\x16DeleteArchivesResponse\x12.\n" +
 	"\barchives\x18\x01 \x03(\v2\x12.reckon.v1.ArchiveR\barchives\x12\x19\n" +
-	"\bhas_more\x18\x02 \x01(\bR\ahasMore\"\x8f\x01\n" +
+	"\bhas_more\x18\x02 \x01(\bR\ahasMore\x12\x18\n" +
+	"\anotices\x18\x03 \x03(\tR\anotices\"\x8f\x01\n" +
 	"\x15RestoreArchiveRequest\x12\x1b\n" +
 	"\tstream_id\x18\x01 \x01(\tR\bstreamId\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12(\n" +

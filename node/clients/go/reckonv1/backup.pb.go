@@ -544,7 +544,9 @@ type Increments struct {
 	Position    uint64 `protobuf:"varint,4,opt,name=position,proto3" json:"position,omitempty"`
 	LastEventUs uint64 `protobuf:"varint,5,opt,name=last_event_us,json=lastEventUs,proto3" json:"last_event_us,omitempty"`
 	// The next increment is missing, so later ones cannot be restored.
-	IsBroken      bool `protobuf:"varint,6,opt,name=is_broken,json=isBroken,proto3" json:"is_broken,omitempty"`
+	IsBroken bool `protobuf:"varint,6,opt,name=is_broken,json=isBroken,proto3" json:"is_broken,omitempty"`
+	// The first 100 increments that cover more than twelve seals, as after an outage of the location.
+	Gaps          []*PointGap `protobuf:"bytes,7,rep,name=gaps,proto3" json:"gaps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -621,6 +623,83 @@ func (x *Increments) GetIsBroken() bool {
 	return false
 }
 
+func (x *Increments) GetGaps() []*PointGap {
+	if x != nil {
+		return x.Gaps
+	}
+	return nil
+}
+
+// Two successive points. No state between them can be restored.
+type PointGap struct {
+	state        protoimpl.MessageState `protogen:"open.v1"`
+	FromPosition uint64                 `protobuf:"varint,1,opt,name=from_position,json=fromPosition,proto3" json:"from_position,omitempty"`
+	ToPosition   uint64                 `protobuf:"varint,2,opt,name=to_position,json=toPosition,proto3" json:"to_position,omitempty"`
+	// The times of their last events, in microseconds since 1970 UTC.
+	FromUs        uint64 `protobuf:"varint,3,opt,name=from_us,json=fromUs,proto3" json:"from_us,omitempty"`
+	ToUs          uint64 `protobuf:"varint,4,opt,name=to_us,json=toUs,proto3" json:"to_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *PointGap) Reset() {
+	*x = PointGap{}
+	mi := &file_reckon_v1_backup_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *PointGap) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*PointGap) ProtoMessage() {}
+
+func (x *PointGap) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_backup_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use PointGap.ProtoReflect.Descriptor instead.
+func (*PointGap) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *PointGap) GetFromPosition() uint64 {
+	if x != nil {
+		return x.FromPosition
+	}
+	return 0
+}
+
+func (x *PointGap) GetToPosition() uint64 {
+	if x != nil {
+		return x.ToPosition
+	}
+	return 0
+}
+
+func (x *PointGap) GetFromUs() uint64 {
+	if x != nil {
+		return x.FromUs
+	}
+	return 0
+}
+
+func (x *PointGap) GetToUs() uint64 {
+	if x != nil {
+		return x.ToUs
+	}
+	return 0
+}
+
 type ListBackupsRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
@@ -633,7 +712,7 @@ type ListBackupsRequest struct {
 
 func (x *ListBackupsRequest) Reset() {
 	*x = ListBackupsRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[6]
+	mi := &file_reckon_v1_backup_proto_msgTypes[7]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -645,7 +724,7 @@ func (x *ListBackupsRequest) String() string {
 func (*ListBackupsRequest) ProtoMessage() {}
 
 func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[6]
+	mi := &file_reckon_v1_backup_proto_msgTypes[7]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -658,7 +737,7 @@ func (x *ListBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupsRequest.ProtoReflect.Descriptor instead.
 func (*ListBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{6}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{7}
 }
 
 func (x *ListBackupsRequest) GetUrl() string {
@@ -679,15 +758,17 @@ type ListBackupsResponse struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
 	Backups []*Backup              `protobuf:"bytes,1,rep,name=backups,proto3" json:"backups,omitempty"`
 	// The backups whose manifests cannot be read: an error message for each backup id.
-	Unreadable    map[string]string `protobuf:"bytes,2,rep,name=unreadable,proto3" json:"unreadable,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
-	ClusterId     string            `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	Unreadable map[string]string `protobuf:"bytes,2,rep,name=unreadable,proto3" json:"unreadable,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	ClusterId  string            `protobuf:"bytes,3,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// The id of the store that has replaced this one by a promotion. Empty: there is none.
+	Successor     string `protobuf:"bytes,4,opt,name=successor,proto3" json:"successor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ListBackupsResponse) Reset() {
 	*x = ListBackupsResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[7]
+	mi := &file_reckon_v1_backup_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -699,7 +780,7 @@ func (x *ListBackupsResponse) String() string {
 func (*ListBackupsResponse) ProtoMessage() {}
 
 func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[7]
+	mi := &file_reckon_v1_backup_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -712,7 +793,7 @@ func (x *ListBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListBackupsResponse.ProtoReflect.Descriptor instead.
 func (*ListBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{7}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *ListBackupsResponse) GetBackups() []*Backup {
@@ -736,6 +817,13 @@ func (x *ListBackupsResponse) GetClusterId() string {
 	return ""
 }
 
+func (x *ListBackupsResponse) GetSuccessor() string {
+	if x != nil {
+		return x.Successor
+	}
+	return ""
+}
+
 type VerifyBackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
@@ -750,7 +838,7 @@ type VerifyBackupRequest struct {
 
 func (x *VerifyBackupRequest) Reset() {
 	*x = VerifyBackupRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[8]
+	mi := &file_reckon_v1_backup_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -762,7 +850,7 @@ func (x *VerifyBackupRequest) String() string {
 func (*VerifyBackupRequest) ProtoMessage() {}
 
 func (x *VerifyBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[8]
+	mi := &file_reckon_v1_backup_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -775,7 +863,7 @@ func (x *VerifyBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyBackupRequest.ProtoReflect.Descriptor instead.
 func (*VerifyBackupRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{8}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *VerifyBackupRequest) GetUrl() string {
@@ -819,7 +907,7 @@ type VerifyBackupResponse struct {
 
 func (x *VerifyBackupResponse) Reset() {
 	*x = VerifyBackupResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[9]
+	mi := &file_reckon_v1_backup_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -831,7 +919,7 @@ func (x *VerifyBackupResponse) String() string {
 func (*VerifyBackupResponse) ProtoMessage() {}
 
 func (x *VerifyBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[9]
+	mi := &file_reckon_v1_backup_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -844,7 +932,7 @@ func (x *VerifyBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VerifyBackupResponse.ProtoReflect.Descriptor instead.
 func (*VerifyBackupResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{9}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{10}
 }
 
 func (x *VerifyBackupResponse) GetMessage() isVerifyBackupResponse_Message {
@@ -899,7 +987,7 @@ type DeleteBackupRequest struct {
 
 func (x *DeleteBackupRequest) Reset() {
 	*x = DeleteBackupRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[10]
+	mi := &file_reckon_v1_backup_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -911,7 +999,7 @@ func (x *DeleteBackupRequest) String() string {
 func (*DeleteBackupRequest) ProtoMessage() {}
 
 func (x *DeleteBackupRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[10]
+	mi := &file_reckon_v1_backup_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -924,7 +1012,7 @@ func (x *DeleteBackupRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBackupRequest.ProtoReflect.Descriptor instead.
 func (*DeleteBackupRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{10}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *DeleteBackupRequest) GetUrl() string {
@@ -952,7 +1040,7 @@ type DeleteBackupResponse struct {
 
 func (x *DeleteBackupResponse) Reset() {
 	*x = DeleteBackupResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[11]
+	mi := &file_reckon_v1_backup_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -964,7 +1052,7 @@ func (x *DeleteBackupResponse) String() string {
 func (*DeleteBackupResponse) ProtoMessage() {}
 
 func (x *DeleteBackupResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[11]
+	mi := &file_reckon_v1_backup_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -977,7 +1065,7 @@ func (x *DeleteBackupResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteBackupResponse.ProtoReflect.Descriptor instead.
 func (*DeleteBackupResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{11}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *DeleteBackupResponse) GetRemovedFiles() uint64 {
@@ -1013,7 +1101,7 @@ type PruneBackupsRequest struct {
 
 func (x *PruneBackupsRequest) Reset() {
 	*x = PruneBackupsRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[12]
+	mi := &file_reckon_v1_backup_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1025,7 +1113,7 @@ func (x *PruneBackupsRequest) String() string {
 func (*PruneBackupsRequest) ProtoMessage() {}
 
 func (x *PruneBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[12]
+	mi := &file_reckon_v1_backup_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1038,7 +1126,7 @@ func (x *PruneBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneBackupsRequest.ProtoReflect.Descriptor instead.
 func (*PruneBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{12}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *PruneBackupsRequest) GetUrl() string {
@@ -1090,7 +1178,7 @@ type PruneBackupsResponse struct {
 
 func (x *PruneBackupsResponse) Reset() {
 	*x = PruneBackupsResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[13]
+	mi := &file_reckon_v1_backup_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1102,7 +1190,7 @@ func (x *PruneBackupsResponse) String() string {
 func (*PruneBackupsResponse) ProtoMessage() {}
 
 func (x *PruneBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[13]
+	mi := &file_reckon_v1_backup_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1115,7 +1203,7 @@ func (x *PruneBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PruneBackupsResponse.ProtoReflect.Descriptor instead.
 func (*PruneBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{13}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PruneBackupsResponse) GetRemoved() []string {
@@ -1146,6 +1234,155 @@ func (x *PruneBackupsResponse) GetRemovedBytes() uint64 {
 	return 0
 }
 
+type TidyBackupsRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
+	// The id of the replaced store. Absent: the source of this store.
+	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// Returns what would be deleted, but deletes nothing.
+	DryRun bool `protobuf:"varint,3,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
+	// Continues although the backups may have events that the promotion has lost.
+	DiscardLostEvents bool `protobuf:"varint,4,opt,name=discard_lost_events,json=discardLostEvents,proto3" json:"discard_lost_events,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
+}
+
+func (x *TidyBackupsRequest) Reset() {
+	*x = TidyBackupsRequest{}
+	mi := &file_reckon_v1_backup_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TidyBackupsRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TidyBackupsRequest) ProtoMessage() {}
+
+func (x *TidyBackupsRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_backup_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TidyBackupsRequest.ProtoReflect.Descriptor instead.
+func (*TidyBackupsRequest) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *TidyBackupsRequest) GetUrl() string {
+	if x != nil {
+		return x.Url
+	}
+	return ""
+}
+
+func (x *TidyBackupsRequest) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *TidyBackupsRequest) GetDryRun() bool {
+	if x != nil {
+		return x.DryRun
+	}
+	return false
+}
+
+func (x *TidyBackupsRequest) GetDiscardLostEvents() bool {
+	if x != nil {
+		return x.DiscardLostEvents
+	}
+	return false
+}
+
+type TidyBackupsResponse struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	ClusterId string                 `protobuf:"bytes,1,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// As in PruneBackupsResponse.
+	Removed      []string `protobuf:"bytes,2,rep,name=removed,proto3" json:"removed,omitempty"`
+	RemovedFiles uint64   `protobuf:"varint,3,opt,name=removed_files,json=removedFiles,proto3" json:"removed_files,omitempty"`
+	RemovedBytes uint64   `protobuf:"varint,4,opt,name=removed_bytes,json=removedBytes,proto3" json:"removed_bytes,omitempty"`
+	// The bucket may keep versions of the deleted objects.
+	HasVersions   bool `protobuf:"varint,5,opt,name=has_versions,json=hasVersions,proto3" json:"has_versions,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *TidyBackupsResponse) Reset() {
+	*x = TidyBackupsResponse{}
+	mi := &file_reckon_v1_backup_proto_msgTypes[16]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *TidyBackupsResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*TidyBackupsResponse) ProtoMessage() {}
+
+func (x *TidyBackupsResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_backup_proto_msgTypes[16]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use TidyBackupsResponse.ProtoReflect.Descriptor instead.
+func (*TidyBackupsResponse) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{16}
+}
+
+func (x *TidyBackupsResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
+}
+
+func (x *TidyBackupsResponse) GetRemoved() []string {
+	if x != nil {
+		return x.Removed
+	}
+	return nil
+}
+
+func (x *TidyBackupsResponse) GetRemovedFiles() uint64 {
+	if x != nil {
+		return x.RemovedFiles
+	}
+	return 0
+}
+
+func (x *TidyBackupsResponse) GetRemovedBytes() uint64 {
+	if x != nil {
+		return x.RemovedBytes
+	}
+	return 0
+}
+
+func (x *TidyBackupsResponse) GetHasVersions() bool {
+	if x != nil {
+		return x.HasVersions
+	}
+	return false
+}
+
 type TakeOverRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// Absent: only the archives are taken over.
@@ -1156,7 +1393,7 @@ type TakeOverRequest struct {
 
 func (x *TakeOverRequest) Reset() {
 	*x = TakeOverRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[14]
+	mi := &file_reckon_v1_backup_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1168,7 +1405,7 @@ func (x *TakeOverRequest) String() string {
 func (*TakeOverRequest) ProtoMessage() {}
 
 func (x *TakeOverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[14]
+	mi := &file_reckon_v1_backup_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1181,7 +1418,7 @@ func (x *TakeOverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverRequest.ProtoReflect.Descriptor instead.
 func (*TakeOverRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{14}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *TakeOverRequest) GetUrl() string {
@@ -1199,7 +1436,7 @@ type TakeOverResponse struct {
 
 func (x *TakeOverResponse) Reset() {
 	*x = TakeOverResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[15]
+	mi := &file_reckon_v1_backup_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1211,7 +1448,7 @@ func (x *TakeOverResponse) String() string {
 func (*TakeOverResponse) ProtoMessage() {}
 
 func (x *TakeOverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[15]
+	mi := &file_reckon_v1_backup_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1224,7 +1461,7 @@ func (x *TakeOverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TakeOverResponse.ProtoReflect.Descriptor instead.
 func (*TakeOverResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{15}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{18}
 }
 
 type RestoreRequest struct {
@@ -1257,7 +1494,7 @@ type RestoreRequest struct {
 
 func (x *RestoreRequest) Reset() {
 	*x = RestoreRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[16]
+	mi := &file_reckon_v1_backup_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1269,7 +1506,7 @@ func (x *RestoreRequest) String() string {
 func (*RestoreRequest) ProtoMessage() {}
 
 func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[16]
+	mi := &file_reckon_v1_backup_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1282,7 +1519,7 @@ func (x *RestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreRequest.ProtoReflect.Descriptor instead.
 func (*RestoreRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{16}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *RestoreRequest) GetUrl() string {
@@ -1392,7 +1629,7 @@ type RestoreResponse struct {
 
 func (x *RestoreResponse) Reset() {
 	*x = RestoreResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[17]
+	mi := &file_reckon_v1_backup_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1404,7 +1641,7 @@ func (x *RestoreResponse) String() string {
 func (*RestoreResponse) ProtoMessage() {}
 
 func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[17]
+	mi := &file_reckon_v1_backup_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1417,7 +1654,7 @@ func (x *RestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoreResponse.ProtoReflect.Descriptor instead.
 func (*RestoreResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{17}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *RestoreResponse) GetMessage() isRestoreResponse_Message {
@@ -1470,7 +1707,8 @@ type RestoredStore struct {
 	// The store, and the backup or increment, from which this store was restored.
 	FromClusterId string `protobuf:"bytes,4,opt,name=from_cluster_id,json=fromClusterId,proto3" json:"from_cluster_id,omitempty"`
 	BackupId      string `protobuf:"bytes,5,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
-	// All events below this position were restored. The next event gets this position.
+	// All events below this position were restored. The next event gets this position: it may be a system
+	// event with a later revocation.
 	Position uint64 `protobuf:"varint,6,opt,name=position,proto3" json:"position,omitempty"`
 	// The time of the last restored event, in microseconds since 1970 UTC. 0: the backup has no events.
 	LastEventUs uint64 `protobuf:"varint,7,opt,name=last_event_us,json=lastEventUs,proto3" json:"last_event_us,omitempty"`
@@ -1484,7 +1722,7 @@ type RestoredStore struct {
 
 func (x *RestoredStore) Reset() {
 	*x = RestoredStore{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[18]
+	mi := &file_reckon_v1_backup_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1496,7 +1734,7 @@ func (x *RestoredStore) String() string {
 func (*RestoredStore) ProtoMessage() {}
 
 func (x *RestoredStore) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[18]
+	mi := &file_reckon_v1_backup_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1509,7 +1747,7 @@ func (x *RestoredStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RestoredStore.ProtoReflect.Descriptor instead.
 func (*RestoredStore) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{18}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *RestoredStore) GetNodeId() uint64 {
@@ -1585,7 +1823,7 @@ type PlanRestoreRequest struct {
 
 func (x *PlanRestoreRequest) Reset() {
 	*x = PlanRestoreRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[19]
+	mi := &file_reckon_v1_backup_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1597,7 +1835,7 @@ func (x *PlanRestoreRequest) String() string {
 func (*PlanRestoreRequest) ProtoMessage() {}
 
 func (x *PlanRestoreRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[19]
+	mi := &file_reckon_v1_backup_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1610,7 +1848,7 @@ func (x *PlanRestoreRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRestoreRequest.ProtoReflect.Descriptor instead.
 func (*PlanRestoreRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{19}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *PlanRestoreRequest) GetRestore() *RestoreRequest {
@@ -1632,7 +1870,7 @@ type PlanRestoreResponse struct {
 
 func (x *PlanRestoreResponse) Reset() {
 	*x = PlanRestoreResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[20]
+	mi := &file_reckon_v1_backup_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1644,7 +1882,7 @@ func (x *PlanRestoreResponse) String() string {
 func (*PlanRestoreResponse) ProtoMessage() {}
 
 func (x *PlanRestoreResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[20]
+	mi := &file_reckon_v1_backup_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1657,7 +1895,7 @@ func (x *PlanRestoreResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PlanRestoreResponse.ProtoReflect.Descriptor instead.
 func (*PlanRestoreResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{20}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *PlanRestoreResponse) GetPoint() *Backup {
@@ -1688,7 +1926,7 @@ type FollowBackupsRequest struct {
 
 func (x *FollowBackupsRequest) Reset() {
 	*x = FollowBackupsRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[21]
+	mi := &file_reckon_v1_backup_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1700,7 +1938,7 @@ func (x *FollowBackupsRequest) String() string {
 func (*FollowBackupsRequest) ProtoMessage() {}
 
 func (x *FollowBackupsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[21]
+	mi := &file_reckon_v1_backup_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1713,7 +1951,7 @@ func (x *FollowBackupsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowBackupsRequest.ProtoReflect.Descriptor instead.
 func (*FollowBackupsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{21}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *FollowBackupsRequest) GetUrl() string {
@@ -1753,7 +1991,7 @@ type FollowBackupsResponse struct {
 
 func (x *FollowBackupsResponse) Reset() {
 	*x = FollowBackupsResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[22]
+	mi := &file_reckon_v1_backup_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1765,7 +2003,7 @@ func (x *FollowBackupsResponse) String() string {
 func (*FollowBackupsResponse) ProtoMessage() {}
 
 func (x *FollowBackupsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[22]
+	mi := &file_reckon_v1_backup_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1778,7 +2016,7 @@ func (x *FollowBackupsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FollowBackupsResponse.ProtoReflect.Descriptor instead.
 func (*FollowBackupsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{22}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *FollowBackupsResponse) GetStandby() *StandbyStatus {
@@ -1804,7 +2042,7 @@ type PromoteStandbyRequest struct {
 
 func (x *PromoteStandbyRequest) Reset() {
 	*x = PromoteStandbyRequest{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[23]
+	mi := &file_reckon_v1_backup_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1816,7 +2054,7 @@ func (x *PromoteStandbyRequest) String() string {
 func (*PromoteStandbyRequest) ProtoMessage() {}
 
 func (x *PromoteStandbyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[23]
+	mi := &file_reckon_v1_backup_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1829,7 +2067,7 @@ func (x *PromoteStandbyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteStandbyRequest.ProtoReflect.Descriptor instead.
 func (*PromoteStandbyRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{23}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *PromoteStandbyRequest) GetVolumeId() string {
@@ -1873,7 +2111,7 @@ type PromoteStandbyResponse struct {
 
 func (x *PromoteStandbyResponse) Reset() {
 	*x = PromoteStandbyResponse{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[24]
+	mi := &file_reckon_v1_backup_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1885,7 +2123,7 @@ func (x *PromoteStandbyResponse) String() string {
 func (*PromoteStandbyResponse) ProtoMessage() {}
 
 func (x *PromoteStandbyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[24]
+	mi := &file_reckon_v1_backup_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1898,7 +2136,7 @@ func (x *PromoteStandbyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteStandbyResponse.ProtoReflect.Descriptor instead.
 func (*PromoteStandbyResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{24}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *PromoteStandbyResponse) GetState() isPromoteStandbyResponse_State {
@@ -1957,7 +2195,7 @@ type PromotedStore struct {
 
 func (x *PromotedStore) Reset() {
 	*x = PromotedStore{}
-	mi := &file_reckon_v1_backup_proto_msgTypes[25]
+	mi := &file_reckon_v1_backup_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1969,7 +2207,7 @@ func (x *PromotedStore) String() string {
 func (*PromotedStore) ProtoMessage() {}
 
 func (x *PromotedStore) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_backup_proto_msgTypes[25]
+	mi := &file_reckon_v1_backup_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1982,7 +2220,7 @@ func (x *PromotedStore) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromotedStore.ProtoReflect.Descriptor instead.
 func (*PromotedStore) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{25}
+	return file_reckon_v1_backup_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *PromotedStore) GetStore() *RestoredStore {
@@ -2055,7 +2293,7 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"increments\x18\x13 \x01(\v2\x15.reckon.v1.IncrementsH\x01R\n" +
 	"increments\x88\x01\x01B\x10\n" +
 	"\x0e_uses_archivesB\r\n" +
-	"\v_increments\"\xae\x01\n" +
+	"\v_increments\"\xd7\x01\n" +
 	"\n" +
 	"Increments\x12\x14\n" +
 	"\x05count\x18\x01 \x01(\x04R\x05count\x12\x14\n" +
@@ -2063,18 +2301,26 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\alast_id\x18\x03 \x01(\tR\x06lastId\x12\x1a\n" +
 	"\bposition\x18\x04 \x01(\x04R\bposition\x12\"\n" +
 	"\rlast_event_us\x18\x05 \x01(\x04R\vlastEventUs\x12\x1b\n" +
-	"\tis_broken\x18\x06 \x01(\bR\bisBroken\"E\n" +
+	"\tis_broken\x18\x06 \x01(\bR\bisBroken\x12'\n" +
+	"\x04gaps\x18\a \x03(\v2\x13.reckon.v1.PointGapR\x04gaps\"~\n" +
+	"\bPointGap\x12#\n" +
+	"\rfrom_position\x18\x01 \x01(\x04R\ffromPosition\x12\x1f\n" +
+	"\vto_position\x18\x02 \x01(\x04R\n" +
+	"toPosition\x12\x17\n" +
+	"\afrom_us\x18\x03 \x01(\x04R\x06fromUs\x12\x13\n" +
+	"\x05to_us\x18\x04 \x01(\x04R\x04toUs\"E\n" +
 	"\x12ListBackupsRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x02 \x01(\tR\tclusterId\"\xf0\x01\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\"\x8e\x02\n" +
 	"\x13ListBackupsResponse\x12+\n" +
 	"\abackups\x18\x01 \x03(\v2\x11.reckon.v1.BackupR\abackups\x12N\n" +
 	"\n" +
 	"unreadable\x18\x02 \x03(\v2..reckon.v1.ListBackupsResponse.UnreadableEntryR\n" +
 	"unreadable\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x03 \x01(\tR\tclusterId\x1a=\n" +
+	"cluster_id\x18\x03 \x01(\tR\tclusterId\x12\x1c\n" +
+	"\tsuccessor\x18\x04 \x01(\tR\tsuccessor\x1a=\n" +
 	"\x0fUnreadableEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x01\n" +
@@ -2104,7 +2350,20 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\aremoved\x18\x01 \x03(\tR\aremoved\x12\x12\n" +
 	"\x04kept\x18\x02 \x01(\x04R\x04kept\x12#\n" +
 	"\rremoved_files\x18\x03 \x01(\x04R\fremovedFiles\x12#\n" +
-	"\rremoved_bytes\x18\x04 \x01(\x04R\fremovedBytes\"#\n" +
+	"\rremoved_bytes\x18\x04 \x01(\x04R\fremovedBytes\"\x8e\x01\n" +
+	"\x12TidyBackupsRequest\x12\x10\n" +
+	"\x03url\x18\x01 \x01(\tR\x03url\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x17\n" +
+	"\adry_run\x18\x03 \x01(\bR\x06dryRun\x12.\n" +
+	"\x13discard_lost_events\x18\x04 \x01(\bR\x11discardLostEvents\"\xbb\x01\n" +
+	"\x13TidyBackupsResponse\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x01 \x01(\tR\tclusterId\x12\x18\n" +
+	"\aremoved\x18\x02 \x03(\tR\aremoved\x12#\n" +
+	"\rremoved_files\x18\x03 \x01(\x04R\fremovedFiles\x12#\n" +
+	"\rremoved_bytes\x18\x04 \x01(\x04R\fremovedBytes\x12!\n" +
+	"\fhas_versions\x18\x05 \x01(\bR\vhasVersions\"#\n" +
 	"\x0fTakeOverRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\"\x12\n" +
 	"\x10TakeOverResponse\"\x83\x02\n" +
@@ -2164,13 +2423,14 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\fVerification\x12\x1c\n" +
 	"\x18VERIFICATION_UNSPECIFIED\x10\x00\x12\x19\n" +
 	"\x15VERIFICATION_CONTENTS\x10\x01\x12\x16\n" +
-	"\x12VERIFICATION_SIZES\x10\x022\xd9\a\n" +
+	"\x12VERIFICATION_SIZES\x10\x022\xb7\b\n" +
 	"\aBackups\x12b\n" +
 	"\x06Create\x12\x1e.reckon.v1.CreateBackupRequest\x1a\x1f.reckon.v1.CreateBackupResponse\"\x15\xb2\x85\x1c\rbackup/create\xb8\x85\x1c\x010\x01\x12V\n" +
 	"\x04List\x12\x1d.reckon.v1.ListBackupsRequest\x1a\x1e.reckon.v1.ListBackupsResponse\"\x0f\xb2\x85\x1c\vbackup/read\x12`\n" +
 	"\x06Verify\x12\x1e.reckon.v1.VerifyBackupRequest\x1a\x1f.reckon.v1.VerifyBackupResponse\"\x13\xb2\x85\x1c\vbackup/read\xb8\x85\x1c\x010\x01\x12`\n" +
 	"\x06Delete\x12\x1e.reckon.v1.DeleteBackupRequest\x1a\x1f.reckon.v1.DeleteBackupResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12_\n" +
-	"\x05Prune\x12\x1e.reckon.v1.PruneBackupsRequest\x1a\x1f.reckon.v1.PruneBackupsResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Z\n" +
+	"\x05Prune\x12\x1e.reckon.v1.PruneBackupsRequest\x1a\x1f.reckon.v1.PruneBackupsResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12\\\n" +
+	"\x04Tidy\x12\x1d.reckon.v1.TidyBackupsRequest\x1a\x1e.reckon.v1.TidyBackupsResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Z\n" +
 	"\bTakeOver\x12\x1a.reckon.v1.TakeOverRequest\x1a\x1b.reckon.v1.TakeOverResponse\"\x15\xb2\x85\x1c\rbackup/delete\xb8\x85\x1c\x01\x12Y\n" +
 	"\aRestore\x12\x19.reckon.v1.RestoreRequest\x1a\x1a.reckon.v1.RestoreResponse\"\x15\xb2\x85\x1c\rcluster/admin\xb8\x85\x1c\x010\x01\x12]\n" +
 	"\vPlanRestore\x12\x1d.reckon.v1.PlanRestoreRequest\x1a\x1e.reckon.v1.PlanRestoreResponse\"\x0f\xb2\x85\x1c\vbackup/read\x12i\n" +
@@ -2191,7 +2451,7 @@ func file_reckon_v1_backup_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_backup_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_reckon_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 27)
+var file_reckon_v1_backup_proto_msgTypes = make([]protoimpl.MessageInfo, 30)
 var file_reckon_v1_backup_proto_goTypes = []any{
 	(Verification)(0),              // 0: reckon.v1.Verification
 	(*CreateBackupRequest)(nil),    // 1: reckon.v1.CreateBackupRequest
@@ -2200,28 +2460,31 @@ var file_reckon_v1_backup_proto_goTypes = []any{
 	(*CreatedBackup)(nil),          // 4: reckon.v1.CreatedBackup
 	(*Backup)(nil),                 // 5: reckon.v1.Backup
 	(*Increments)(nil),             // 6: reckon.v1.Increments
-	(*ListBackupsRequest)(nil),     // 7: reckon.v1.ListBackupsRequest
-	(*ListBackupsResponse)(nil),    // 8: reckon.v1.ListBackupsResponse
-	(*VerifyBackupRequest)(nil),    // 9: reckon.v1.VerifyBackupRequest
-	(*VerifyBackupResponse)(nil),   // 10: reckon.v1.VerifyBackupResponse
-	(*DeleteBackupRequest)(nil),    // 11: reckon.v1.DeleteBackupRequest
-	(*DeleteBackupResponse)(nil),   // 12: reckon.v1.DeleteBackupResponse
-	(*PruneBackupsRequest)(nil),    // 13: reckon.v1.PruneBackupsRequest
-	(*PruneBackupsResponse)(nil),   // 14: reckon.v1.PruneBackupsResponse
-	(*TakeOverRequest)(nil),        // 15: reckon.v1.TakeOverRequest
-	(*TakeOverResponse)(nil),       // 16: reckon.v1.TakeOverResponse
-	(*RestoreRequest)(nil),         // 17: reckon.v1.RestoreRequest
-	(*RestoreResponse)(nil),        // 18: reckon.v1.RestoreResponse
-	(*RestoredStore)(nil),          // 19: reckon.v1.RestoredStore
-	(*PlanRestoreRequest)(nil),     // 20: reckon.v1.PlanRestoreRequest
-	(*PlanRestoreResponse)(nil),    // 21: reckon.v1.PlanRestoreResponse
-	(*FollowBackupsRequest)(nil),   // 22: reckon.v1.FollowBackupsRequest
-	(*FollowBackupsResponse)(nil),  // 23: reckon.v1.FollowBackupsResponse
-	(*PromoteStandbyRequest)(nil),  // 24: reckon.v1.PromoteStandbyRequest
-	(*PromoteStandbyResponse)(nil), // 25: reckon.v1.PromoteStandbyResponse
-	(*PromotedStore)(nil),          // 26: reckon.v1.PromotedStore
-	nil,                            // 27: reckon.v1.ListBackupsResponse.UnreadableEntry
-	(*StandbyStatus)(nil),          // 28: reckon.v1.StandbyStatus
+	(*PointGap)(nil),               // 7: reckon.v1.PointGap
+	(*ListBackupsRequest)(nil),     // 8: reckon.v1.ListBackupsRequest
+	(*ListBackupsResponse)(nil),    // 9: reckon.v1.ListBackupsResponse
+	(*VerifyBackupRequest)(nil),    // 10: reckon.v1.VerifyBackupRequest
+	(*VerifyBackupResponse)(nil),   // 11: reckon.v1.VerifyBackupResponse
+	(*DeleteBackupRequest)(nil),    // 12: reckon.v1.DeleteBackupRequest
+	(*DeleteBackupResponse)(nil),   // 13: reckon.v1.DeleteBackupResponse
+	(*PruneBackupsRequest)(nil),    // 14: reckon.v1.PruneBackupsRequest
+	(*PruneBackupsResponse)(nil),   // 15: reckon.v1.PruneBackupsResponse
+	(*TidyBackupsRequest)(nil),     // 16: reckon.v1.TidyBackupsRequest
+	(*TidyBackupsResponse)(nil),    // 17: reckon.v1.TidyBackupsResponse
+	(*TakeOverRequest)(nil),        // 18: reckon.v1.TakeOverRequest
+	(*TakeOverResponse)(nil),       // 19: reckon.v1.TakeOverResponse
+	(*RestoreRequest)(nil),         // 20: reckon.v1.RestoreRequest
+	(*RestoreResponse)(nil),        // 21: reckon.v1.RestoreResponse
+	(*RestoredStore)(nil),          // 22: reckon.v1.RestoredStore
+	(*PlanRestoreRequest)(nil),     // 23: reckon.v1.PlanRestoreRequest
+	(*PlanRestoreResponse)(nil),    // 24: reckon.v1.PlanRestoreResponse
+	(*FollowBackupsRequest)(nil),   // 25: reckon.v1.FollowBackupsRequest
+	(*FollowBackupsResponse)(nil),  // 26: reckon.v1.FollowBackupsResponse
+	(*PromoteStandbyRequest)(nil),  // 27: reckon.v1.PromoteStandbyRequest
+	(*PromoteStandbyResponse)(nil), // 28: reckon.v1.PromoteStandbyResponse
+	(*PromotedStore)(nil),          // 29: reckon.v1.PromotedStore
+	nil,                            // 30: reckon.v1.ListBackupsResponse.UnreadableEntry
+	(*StandbyStatus)(nil),          // 31: reckon.v1.StandbyStatus
 }
 var file_reckon_v1_backup_proto_depIdxs = []int32{
 	0,  // 0: reckon.v1.CreateBackupRequest.verification:type_name -> reckon.v1.Verification
@@ -2229,44 +2492,47 @@ var file_reckon_v1_backup_proto_depIdxs = []int32{
 	4,  // 2: reckon.v1.CreateBackupResponse.created:type_name -> reckon.v1.CreatedBackup
 	5,  // 3: reckon.v1.CreatedBackup.backup:type_name -> reckon.v1.Backup
 	6,  // 4: reckon.v1.Backup.increments:type_name -> reckon.v1.Increments
-	5,  // 5: reckon.v1.ListBackupsResponse.backups:type_name -> reckon.v1.Backup
-	27, // 6: reckon.v1.ListBackupsResponse.unreadable:type_name -> reckon.v1.ListBackupsResponse.UnreadableEntry
-	0,  // 7: reckon.v1.VerifyBackupRequest.verification:type_name -> reckon.v1.Verification
-	3,  // 8: reckon.v1.VerifyBackupResponse.progress:type_name -> reckon.v1.BackupProgress
-	5,  // 9: reckon.v1.VerifyBackupResponse.verified:type_name -> reckon.v1.Backup
-	3,  // 10: reckon.v1.RestoreResponse.progress:type_name -> reckon.v1.BackupProgress
-	19, // 11: reckon.v1.RestoreResponse.restored:type_name -> reckon.v1.RestoredStore
-	17, // 12: reckon.v1.PlanRestoreRequest.restore:type_name -> reckon.v1.RestoreRequest
-	5,  // 13: reckon.v1.PlanRestoreResponse.point:type_name -> reckon.v1.Backup
-	28, // 14: reckon.v1.FollowBackupsResponse.standby:type_name -> reckon.v1.StandbyStatus
-	28, // 15: reckon.v1.PromoteStandbyResponse.standby:type_name -> reckon.v1.StandbyStatus
-	26, // 16: reckon.v1.PromoteStandbyResponse.promoted:type_name -> reckon.v1.PromotedStore
-	19, // 17: reckon.v1.PromotedStore.store:type_name -> reckon.v1.RestoredStore
-	1,  // 18: reckon.v1.Backups.Create:input_type -> reckon.v1.CreateBackupRequest
-	7,  // 19: reckon.v1.Backups.List:input_type -> reckon.v1.ListBackupsRequest
-	9,  // 20: reckon.v1.Backups.Verify:input_type -> reckon.v1.VerifyBackupRequest
-	11, // 21: reckon.v1.Backups.Delete:input_type -> reckon.v1.DeleteBackupRequest
-	13, // 22: reckon.v1.Backups.Prune:input_type -> reckon.v1.PruneBackupsRequest
-	15, // 23: reckon.v1.Backups.TakeOver:input_type -> reckon.v1.TakeOverRequest
-	17, // 24: reckon.v1.Backups.Restore:input_type -> reckon.v1.RestoreRequest
-	20, // 25: reckon.v1.Backups.PlanRestore:input_type -> reckon.v1.PlanRestoreRequest
-	22, // 26: reckon.v1.Backups.FollowBackups:input_type -> reckon.v1.FollowBackupsRequest
-	24, // 27: reckon.v1.Backups.PromoteStandby:input_type -> reckon.v1.PromoteStandbyRequest
-	2,  // 28: reckon.v1.Backups.Create:output_type -> reckon.v1.CreateBackupResponse
-	8,  // 29: reckon.v1.Backups.List:output_type -> reckon.v1.ListBackupsResponse
-	10, // 30: reckon.v1.Backups.Verify:output_type -> reckon.v1.VerifyBackupResponse
-	12, // 31: reckon.v1.Backups.Delete:output_type -> reckon.v1.DeleteBackupResponse
-	14, // 32: reckon.v1.Backups.Prune:output_type -> reckon.v1.PruneBackupsResponse
-	16, // 33: reckon.v1.Backups.TakeOver:output_type -> reckon.v1.TakeOverResponse
-	18, // 34: reckon.v1.Backups.Restore:output_type -> reckon.v1.RestoreResponse
-	21, // 35: reckon.v1.Backups.PlanRestore:output_type -> reckon.v1.PlanRestoreResponse
-	23, // 36: reckon.v1.Backups.FollowBackups:output_type -> reckon.v1.FollowBackupsResponse
-	25, // 37: reckon.v1.Backups.PromoteStandby:output_type -> reckon.v1.PromoteStandbyResponse
-	28, // [28:38] is the sub-list for method output_type
-	18, // [18:28] is the sub-list for method input_type
-	18, // [18:18] is the sub-list for extension type_name
-	18, // [18:18] is the sub-list for extension extendee
-	0,  // [0:18] is the sub-list for field type_name
+	7,  // 5: reckon.v1.Increments.gaps:type_name -> reckon.v1.PointGap
+	5,  // 6: reckon.v1.ListBackupsResponse.backups:type_name -> reckon.v1.Backup
+	30, // 7: reckon.v1.ListBackupsResponse.unreadable:type_name -> reckon.v1.ListBackupsResponse.UnreadableEntry
+	0,  // 8: reckon.v1.VerifyBackupRequest.verification:type_name -> reckon.v1.Verification
+	3,  // 9: reckon.v1.VerifyBackupResponse.progress:type_name -> reckon.v1.BackupProgress
+	5,  // 10: reckon.v1.VerifyBackupResponse.verified:type_name -> reckon.v1.Backup
+	3,  // 11: reckon.v1.RestoreResponse.progress:type_name -> reckon.v1.BackupProgress
+	22, // 12: reckon.v1.RestoreResponse.restored:type_name -> reckon.v1.RestoredStore
+	20, // 13: reckon.v1.PlanRestoreRequest.restore:type_name -> reckon.v1.RestoreRequest
+	5,  // 14: reckon.v1.PlanRestoreResponse.point:type_name -> reckon.v1.Backup
+	31, // 15: reckon.v1.FollowBackupsResponse.standby:type_name -> reckon.v1.StandbyStatus
+	31, // 16: reckon.v1.PromoteStandbyResponse.standby:type_name -> reckon.v1.StandbyStatus
+	29, // 17: reckon.v1.PromoteStandbyResponse.promoted:type_name -> reckon.v1.PromotedStore
+	22, // 18: reckon.v1.PromotedStore.store:type_name -> reckon.v1.RestoredStore
+	1,  // 19: reckon.v1.Backups.Create:input_type -> reckon.v1.CreateBackupRequest
+	8,  // 20: reckon.v1.Backups.List:input_type -> reckon.v1.ListBackupsRequest
+	10, // 21: reckon.v1.Backups.Verify:input_type -> reckon.v1.VerifyBackupRequest
+	12, // 22: reckon.v1.Backups.Delete:input_type -> reckon.v1.DeleteBackupRequest
+	14, // 23: reckon.v1.Backups.Prune:input_type -> reckon.v1.PruneBackupsRequest
+	16, // 24: reckon.v1.Backups.Tidy:input_type -> reckon.v1.TidyBackupsRequest
+	18, // 25: reckon.v1.Backups.TakeOver:input_type -> reckon.v1.TakeOverRequest
+	20, // 26: reckon.v1.Backups.Restore:input_type -> reckon.v1.RestoreRequest
+	23, // 27: reckon.v1.Backups.PlanRestore:input_type -> reckon.v1.PlanRestoreRequest
+	25, // 28: reckon.v1.Backups.FollowBackups:input_type -> reckon.v1.FollowBackupsRequest
+	27, // 29: reckon.v1.Backups.PromoteStandby:input_type -> reckon.v1.PromoteStandbyRequest
+	2,  // 30: reckon.v1.Backups.Create:output_type -> reckon.v1.CreateBackupResponse
+	9,  // 31: reckon.v1.Backups.List:output_type -> reckon.v1.ListBackupsResponse
+	11, // 32: reckon.v1.Backups.Verify:output_type -> reckon.v1.VerifyBackupResponse
+	13, // 33: reckon.v1.Backups.Delete:output_type -> reckon.v1.DeleteBackupResponse
+	15, // 34: reckon.v1.Backups.Prune:output_type -> reckon.v1.PruneBackupsResponse
+	17, // 35: reckon.v1.Backups.Tidy:output_type -> reckon.v1.TidyBackupsResponse
+	19, // 36: reckon.v1.Backups.TakeOver:output_type -> reckon.v1.TakeOverResponse
+	21, // 37: reckon.v1.Backups.Restore:output_type -> reckon.v1.RestoreResponse
+	24, // 38: reckon.v1.Backups.PlanRestore:output_type -> reckon.v1.PlanRestoreResponse
+	26, // 39: reckon.v1.Backups.FollowBackups:output_type -> reckon.v1.FollowBackupsResponse
+	28, // 40: reckon.v1.Backups.PromoteStandby:output_type -> reckon.v1.PromoteStandbyResponse
+	30, // [30:41] is the sub-list for method output_type
+	19, // [19:30] is the sub-list for method input_type
+	19, // [19:19] is the sub-list for extension type_name
+	19, // [19:19] is the sub-list for extension extendee
+	0,  // [0:19] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_backup_proto_init() }
@@ -2281,20 +2547,20 @@ func file_reckon_v1_backup_proto_init() {
 		(*CreateBackupResponse_Created)(nil),
 	}
 	file_reckon_v1_backup_proto_msgTypes[4].OneofWrappers = []any{}
-	file_reckon_v1_backup_proto_msgTypes[9].OneofWrappers = []any{
+	file_reckon_v1_backup_proto_msgTypes[10].OneofWrappers = []any{
 		(*VerifyBackupResponse_Progress)(nil),
 		(*VerifyBackupResponse_Verified)(nil),
 	}
-	file_reckon_v1_backup_proto_msgTypes[16].OneofWrappers = []any{
+	file_reckon_v1_backup_proto_msgTypes[19].OneofWrappers = []any{
 		(*RestoreRequest_Position)(nil),
 		(*RestoreRequest_TimeUs)(nil),
 		(*RestoreRequest_BackupId)(nil),
 	}
-	file_reckon_v1_backup_proto_msgTypes[17].OneofWrappers = []any{
+	file_reckon_v1_backup_proto_msgTypes[20].OneofWrappers = []any{
 		(*RestoreResponse_Progress)(nil),
 		(*RestoreResponse_Restored)(nil),
 	}
-	file_reckon_v1_backup_proto_msgTypes[24].OneofWrappers = []any{
+	file_reckon_v1_backup_proto_msgTypes[27].OneofWrappers = []any{
 		(*PromoteStandbyResponse_Standby)(nil),
 		(*PromoteStandbyResponse_Promoted)(nil),
 	}
@@ -2304,7 +2570,7 @@ func file_reckon_v1_backup_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_backup_proto_rawDesc), len(file_reckon_v1_backup_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   27,
+			NumMessages:   30,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

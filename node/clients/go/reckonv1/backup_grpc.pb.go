@@ -23,6 +23,7 @@ const (
 	Backups_Verify_FullMethodName         = "/reckon.v1.Backups/Verify"
 	Backups_Delete_FullMethodName         = "/reckon.v1.Backups/Delete"
 	Backups_Prune_FullMethodName          = "/reckon.v1.Backups/Prune"
+	Backups_Tidy_FullMethodName           = "/reckon.v1.Backups/Tidy"
 	Backups_TakeOver_FullMethodName       = "/reckon.v1.Backups/TakeOver"
 	Backups_Restore_FullMethodName        = "/reckon.v1.Backups/Restore"
 	Backups_PlanRestore_FullMethodName    = "/reckon.v1.Backups/PlanRestore"
@@ -51,6 +52,9 @@ type BackupsClient interface {
 	// Deletes the backups of the node's own store that the request does not keep, and the files that no other backup
 	// uses.
 	Prune(ctx context.Context, in *PruneBackupsRequest, opts ...grpc.CallOption) (*PruneBackupsResponse, error)
+	// Deletes the backups and keys of a store that this one has replaced by a promotion. Its archives stay, and so do the
+	// files that close it. This store must have a complete backup, at `url` or at the location of its continuous backup.
+	Tidy(ctx context.Context, in *TidyBackupsRequest, opts ...grpc.CallOption) (*TidyBackupsResponse, error)
 	// Declares that this store has replaced the store that it was copied from, or an earlier store with its cluster id.
 	// It may then delete that store's archives and change its backups at `url`. The other store no longer can. Also
 	// opens a store that a promotion has closed. Needs feature level 7.
@@ -146,6 +150,16 @@ func (c *backupsClient) Prune(ctx context.Context, in *PruneBackupsRequest, opts
 	return out, nil
 }
 
+func (c *backupsClient) Tidy(ctx context.Context, in *TidyBackupsRequest, opts ...grpc.CallOption) (*TidyBackupsResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(TidyBackupsResponse)
+	err := c.cc.Invoke(ctx, Backups_Tidy_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
 func (c *backupsClient) TakeOver(ctx context.Context, in *TakeOverRequest, opts ...grpc.CallOption) (*TakeOverResponse, error) {
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(TakeOverResponse)
@@ -226,6 +240,9 @@ type BackupsServer interface {
 	// Deletes the backups of the node's own store that the request does not keep, and the files that no other backup
 	// uses.
 	Prune(context.Context, *PruneBackupsRequest) (*PruneBackupsResponse, error)
+	// Deletes the backups and keys of a store that this one has replaced by a promotion. Its archives stay, and so do the
+	// files that close it. This store must have a complete backup, at `url` or at the location of its continuous backup.
+	Tidy(context.Context, *TidyBackupsRequest) (*TidyBackupsResponse, error)
 	// Declares that this store has replaced the store that it was copied from, or an earlier store with its cluster id.
 	// It may then delete that store's archives and change its backups at `url`. The other store no longer can. Also
 	// opens a store that a promotion has closed. Needs feature level 7.
@@ -267,6 +284,9 @@ func (UnimplementedBackupsServer) Delete(context.Context, *DeleteBackupRequest) 
 }
 func (UnimplementedBackupsServer) Prune(context.Context, *PruneBackupsRequest) (*PruneBackupsResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Prune not implemented")
+}
+func (UnimplementedBackupsServer) Tidy(context.Context, *TidyBackupsRequest) (*TidyBackupsResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Tidy not implemented")
 }
 func (UnimplementedBackupsServer) TakeOver(context.Context, *TakeOverRequest) (*TakeOverResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method TakeOver not implemented")
@@ -380,6 +400,24 @@ func _Backups_Prune_Handler(srv interface{}, ctx context.Context, dec func(inter
 	return interceptor(ctx, in, info, handler)
 }
 
+func _Backups_Tidy_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(TidyBackupsRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(BackupsServer).Tidy(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Backups_Tidy_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(BackupsServer).Tidy(ctx, req.(*TidyBackupsRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
 func _Backups_TakeOver_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
 	in := new(TakeOverRequest)
 	if err := dec(in); err != nil {
@@ -481,6 +519,10 @@ var Backups_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Prune",
 			Handler:    _Backups_Prune_Handler,
+		},
+		{
+			MethodName: "Tidy",
+			Handler:    _Backups_Tidy_Handler,
 		},
 		{
 			MethodName: "TakeOver",

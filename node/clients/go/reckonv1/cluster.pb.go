@@ -737,7 +737,9 @@ type StatusResponse struct {
 	// The calls of `Backups.Create` on this node since its start. Absent: none has ended.
 	Backups *BackupAttempts `protobuf:"bytes,47,opt,name=backups,proto3,oneof" json:"backups,omitempty"`
 	// Unless it is intact, the member abstains from elections, and `stall` names the cause.
-	FolderState   FolderState `protobuf:"varint,48,opt,name=folder_state,json=folderState,proto3,enum=reckon.v1.FolderState" json:"folder_state,omitempty"`
+	FolderState FolderState `protobuf:"varint,48,opt,name=folder_state,json=folderState,proto3,enum=reckon.v1.FolderState" json:"folder_state,omitempty"`
+	// With `replaced`: the id of the new store. Empty: this node has not read it from the backup location yet.
+	Successor     string `protobuf:"bytes,49,opt,name=successor,proto3" json:"successor,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1085,6 +1087,13 @@ func (x *StatusResponse) GetFolderState() FolderState {
 		return x.FolderState
 	}
 	return FolderState_FOLDER_STATE_UNSPECIFIED
+}
+
+func (x *StatusResponse) GetSuccessor() string {
+	if x != nil {
+		return x.Successor
+	}
+	return ""
 }
 
 type BackupAttempts struct {
@@ -4067,7 +4076,7 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x16AllocateNodeIdResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\x0f\n" +
-	"\rStatusRequest\"\x8d\x0f\n" +
+	"\rStatusRequest\"\xab\x0f\n" +
 	"\x0eStatusResponse\x12\x1b\n" +
 	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x1d\n" +
@@ -4119,7 +4128,8 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\breplaced\x18- \x01(\bR\breplaced\x124\n" +
 	"\x06origin\x18. \x01(\v2\x17.reckon.v1.OriginStatusH\aR\x06origin\x88\x01\x01\x128\n" +
 	"\abackups\x18/ \x01(\v2\x19.reckon.v1.BackupAttemptsH\bR\abackups\x88\x01\x01\x129\n" +
-	"\ffolder_state\x180 \x01(\x0e2\x16.reckon.v1.FolderStateR\vfolderState\x1a8\n" +
+	"\ffolder_state\x180 \x01(\x0e2\x16.reckon.v1.FolderStateR\vfolderState\x12\x1c\n" +
+	"\tsuccessor\x181 \x01(\tR\tsuccessor\x1a8\n" +
 	"\n" +
 	"BytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -61,6 +61,8 @@ impl FeatureLevel {
     pub const CHECKS: Self = Self::HOLDS;
     /// Adds the heads of streams to the digests of checkpoints.
     pub const COMPARED_HEADS: Self = Self(9);
+    /// The same level adds what a promoted standby inherits to the small state.
+    pub const SUCCESSION: Self = Self::COMPARED_HEADS;
     /// The highest level that this program supports.
     pub const NEWEST: Self = Self::COMPARED_HEADS;
 

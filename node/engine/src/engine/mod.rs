@@ -52,6 +52,7 @@ mod small_state;
 mod snapshots;
 mod stamp;
 mod subscriptions;
+mod succession;
 #[cfg(test)]
 mod tests;
 
@@ -101,7 +102,7 @@ use small_state::SmallState;
 pub(crate) use small_state::level_of_state;
 pub use small_state::{
     CorruptState, StateSummary, closed_generation, restored_state, time_of_state,
-    with_restore_time, with_retention_of,
+    with_restore_time, with_retention_of, with_succession_of,
 };
 pub use snapshots::{
     DeletedSnapshots, SNAPSHOTS_STREAM, SaveSnapshot, SnapshotAt, SnapshotChange, SnapshotCommand,
@@ -113,6 +114,7 @@ pub use subscriptions::{
     SubscriptionCommand, SubscriptionNotice, SubscriptionState, SubscriptionTarget, Subscriptions,
     Unpark, UnparkedEntry, VersionSet, journal_stream, subscription_key,
 };
+pub use succession::{Predecessor, Succession};
 
 /// The shared engine. Apply writes to it; a [`StateReader`] reads bounded pages.
 pub type SharedEngine = Arc<RwLock<Engine>>;

@@ -163,6 +163,11 @@ impl StateReader {
         self.engine.read().restored_us()
     }
 
+    /// What the store has inherited from earlier stores.
+    pub fn succession(&self) -> super::Succession {
+        self.engine.read().state.succession()
+    }
+
     /// The times of the commands in a recent seal, in microseconds since 1970 UTC. `None`: they are not known here.
     pub fn change_times_us(&self, seal: u64) -> Option<std::ops::RangeInclusive<u64>> {
         self.engine.read().change_times.of(seal)

@@ -26,6 +26,7 @@ use super::outcome::Outcome;
 use super::refusal::Refusal;
 use super::schemas::Schemas;
 use super::subscriptions::Subscriptions;
+use super::succession::{Predecessor, Succession};
 use crate::event::codec::{Reader, put_prefixed, put_varint};
 use crate::event::{Malformed, is_system_stream};
 
@@ -35,6 +36,9 @@ const STATE_FORMAT_VERSION: u8 = 1;
 const STATE_FORMAT_VERSION_SUBSCRIPTIONS: u8 = 2;
 /// The same format, preceded by the feature level, which determines what else the state contains.
 const STATE_FORMAT_VERSION_LEVEL: u8 = 3;
+
+/// Precedes the succession, which is optional like the generation after it. No generation has this number.
+const SUCCESSION_MARK: u64 = u64::MAX;
 
 /// The first id that is assigned. The member that initialises the store has the id 1.
 const FIRST_ALLOCATED_NODE_ID: u64 = 2;
@@ -80,6 +84,8 @@ pub(super) struct SmallState {
     pub retention: Bytes,
     /// When the store was restored from a backup, in microseconds since 1970 UTC; 0: never.
     pub restored_us: u64,
+    /// `None`: no promotion has founded the store, or one below [`FeatureLevel::SUCCESSION`].
+    succession: Option<Succession>,
     pub schemas: Schemas,
     pub links: Links,
     pub imported: Imported,
@@ -144,6 +150,7 @@ pub fn restored_state(state: &[u8], activated: bool) -> Result<Bytes, CorruptSta
     state.retention = Bytes::new();
     state.keys.forget_locations();
     state.incarnation = None;
+    state.succession = None;
     Ok(state.encode())
 }
 
@@ -157,6 +164,24 @@ pub fn with_restore_time(state: &[u8], restored_us: u64) -> Result<Bytes, Corrup
 pub fn with_retention_of(state: &[u8], source: &[u8]) -> Result<Bytes, CorruptState> {
     let retention = SmallState::decode(source)?.retention;
     Ok(SmallState { retention, ..SmallState::decode(state)? }.encode())
+}
+
+/// Records the source in the first state of a promoted standby. `loss_us`: the time of the promotion, unless it loses
+/// nothing. A state below [`FeatureLevel::SUCCESSION`] has no field for this and stays unchanged.
+pub fn with_succession_of(
+    state: &[u8],
+    source: &[u8],
+    source_id: &str,
+    loss_us: Option<u64>,
+) -> Result<Bytes, CorruptState> {
+    let mut succession = SmallState::decode(source)?.succession();
+    succession
+        .predecessors
+        .push(Predecessor { cluster_id: source_id.to_owned(), sealed_us: time_of_state(source)? });
+    succession.last_loss_us = loss_us.unwrap_or(succession.last_loss_us);
+    let mut state = SmallState::decode(state)?;
+    state.succession = (state.level >= FeatureLevel::SUCCESSION).then_some(succession);
+    Ok(state.encode())
 }
 
 /// When the state of a checkpoint was sealed, in microseconds since 1970 UTC. Does not decode the rest.
@@ -187,6 +212,7 @@ impl Default for SmallState {
             subscriptions: Subscriptions::default(),
             retention: Bytes::new(),
             restored_us: 0,
+            succession: None,
             schemas: Schemas::default(),
             links: Links::default(),
             imported: Imported::default(),
@@ -201,6 +227,10 @@ impl Default for SmallState {
 }
 
 impl SmallState {
+    pub fn succession(&self) -> Succession {
+        self.succession.clone().unwrap_or_else(|| Succession::since_restore(self.restored_us))
+    }
+
     /// Counts appended events. `creates`: the stream did not exist before.
     pub fn count_appended(&mut self, stream_id: &str, events: u64, creates: bool) {
         if is_system_stream(stream_id) {
@@ -286,6 +316,10 @@ impl SmallState {
             put_varint(&mut buf, self.held_streams);
             put_varint(&mut buf, self.newest_claim.0);
             self.links.iter().for_each(|(_, state)| put_varint(&mut buf, state.claim.0));
+            if let Some(succession) = &self.succession {
+                put_varint(&mut buf, SUCCESSION_MARK);
+                succession.put(&mut buf);
+            }
             if let Some(generation) = self.closed_generation {
                 put_varint(&mut buf, generation);
             }
@@ -317,6 +351,7 @@ impl SmallState {
             subscriptions: Subscriptions::default(),
             retention: Bytes::new(),
             restored_us: 0,
+            succession: None,
             schemas: Schemas::default(),
             links: Links::default(),
             imported: Imported::default(),
@@ -355,8 +390,11 @@ impl SmallState {
             for claim in [&mut state.newest_claim].into_iter().chain(state.links.claims_mut()) {
                 *claim = Claim(reader.varint()?);
             }
-            if reader.at() < bytes.len() {
-                state.closed_generation = Some(reader.varint()?);
+            while reader.at() < bytes.len() && state.closed_generation.is_none() {
+                match reader.varint()? {
+                    SUCCESSION_MARK => state.succession = Some(Succession::read(&mut reader)?),
+                    generation => state.closed_generation = Some(generation),
+                }
             }
         }
         reader.finish()?;

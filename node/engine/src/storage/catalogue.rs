@@ -50,6 +50,7 @@ const KEY_IDENTITY: &str = "identity";
 const KEY_CHECKPOINT: &str = "checkpoint";
 const KEY_ORIGIN: &str = "origin";
 const KEY_ORIGIN_NOTICES: &str = "origin_notices";
+const KEY_FIRST_GROUP: &str = "first_group";
 const KEY_FENCE: &str = "fence";
 const KEY_RECOVERY: &str = "recovery";
 const KEY_HIGH_WATER: &str = "high_water";
@@ -252,6 +253,7 @@ impl Catalogue {
             (KEY_CHECKPOINT, encode_checkpoint(checkpoint)),
             (KEY_ORIGIN, with_checksum(&origin_row)),
             (KEY_ORIGIN_NOTICES, with_checksum(&notices_row)),
+            (KEY_FIRST_GROUP, with_checksum(&origin.first_group)),
         ];
         self.commit_rows(&mut state, &changed, rows)
     }
@@ -550,10 +552,11 @@ fn read_rows(database: &Database, path: &str) -> Result<Rows, CatalogueError> {
         .map(|row| serde_json::from_slice(&row).map_err(|_| invalid(KEY_ORIGIN_NOTICES)))
         .transpose()?
         .unwrap_or_default();
+    let first_group = checked(KEY_FIRST_GROUP)?.unwrap_or_default().into();
     let origin = checked(KEY_ORIGIN)?
         .map(|row| serde_json::from_slice(&row).map_err(|_| invalid(KEY_ORIGIN)))
         .transpose()?
-        .map(|origin: Origin| Origin { notices, ..origin });
+        .map(|origin: Origin| Origin { notices, first_group, ..origin });
     let fence = checked(KEY_FENCE)?
         .map(|row| serde_json::from_slice(&row).map_err(|_| invalid(KEY_FENCE)))
         .transpose()?

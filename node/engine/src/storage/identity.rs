@@ -46,4 +46,7 @@ pub struct Origin {
     /// How the point differs from the requested state. It has a row of its own, because release 0.2.4 refuses new fields.
     #[serde(skip)]
     pub notices: Vec<String>,
+    /// The encoded group of commands with which the log of the new store begins; empty: none. It has its own row too.
+    #[serde(skip)]
+    pub first_group: bytes::Bytes,
 }

@@ -1,9 +1,9 @@
 //! Continues the newest point of a folder with increments. They take no lock: an increment relies on no file of a
 //! backup, and a prune removes none after the newest backup.
 
-use futures::try_join;
+use futures::{join, try_join};
 use reckon_engine::engine::Incarnation;
-use reckon_engine::engine::keys::{KEY_PAGE_KEYS, Keys};
+use reckon_engine::engine::keys::Keys;
 use reckon_engine::storage::{Checkpoint, Increment, Sealed, StoreError};
 
 use crate::create::{Previous, Source, create_manifest, without_keys};
@@ -11,11 +11,12 @@ use crate::digest;
 use crate::error::BackupError;
 use crate::increments::{Head, IncrementWriter};
 use crate::job::Job;
+use crate::keys::GrowingPages;
 use crate::manifest::{File, Manifest};
 use crate::promotion::{Alive, SignOfLife};
 use crate::repository::Folder;
 use crate::restore::fetch_last_checkpoint;
-use crate::select::{Point, choose};
+use crate::select::{Point, choose_intact};
 use crate::upload::Contents;
 
 /// The newest point of a folder.
@@ -41,6 +42,7 @@ pub struct Uploader {
     at_tail: (String, usize),
     /// The key table has these keys, with their erasures.
     keys: Keys,
+    pages: GrowingPages,
     oldest_us: u64,
 }
 
@@ -53,7 +55,7 @@ impl Uploader {
         job: &mut Job,
     ) -> Result<Result<Self, String>, BackupError> {
         let finding = async {
-            let selection = choose(&folder, &Point::Latest).await?;
+            let selection = choose_intact(&folder, &Point::Latest).await?;
             selection.check_joints(&folder).await?;
             Ok((fetch_last_checkpoint(&folder, &selection, job).await?, selection))
         };
@@ -83,11 +85,17 @@ impl Uploader {
             (manifest.id_prefix(), listed.iter().filter(|it| it.seal == manifest.seal).count());
         let (tail, backup_id) = (Tail::of(manifest, &checkpoint), selection.backup_id);
         let writer = IncrementWriter::open(&folder).await?;
-        Ok(Ok(Self { folder, writer, source, backup_id, tail, at_tail, keys, oldest_us }))
+        let pages = GrowingPages::new(writer.folder.clone(), source.keys.clone());
+        Ok(Ok(Self { folder, writer, source, backup_id, tail, at_tail, keys, pages, oldest_us }))
     }
 
+    /// The folder, on a connection that repeats stalled requests.
     pub const fn folder(&self) -> &Folder {
-        &self.folder
+        &self.writer.folder
+    }
+
+    pub const fn lineage(&self) -> crate::Lineage {
+        self.source.keys.lineage
     }
 
     pub const fn tail(&self) -> Tail {
@@ -100,23 +108,29 @@ impl Uploader {
     }
 
     /// Whether the lineage, the backup of the chain and its end are unchanged. A former leader may have added an
-    /// increment, and so may a clone of the store. Fails if another store owns the folder.
-    pub async fn is_current(&self, own: Option<Incarnation>) -> Result<bool, BackupError> {
+    /// increment, and so may a clone of the store. Fails if another store owns the folder. Prepares [`Self::add`].
+    pub async fn is_current(&mut self, own: Option<Incarnation>) -> Result<bool, BackupError> {
         let (folder, lineage) = (&self.folder, self.source.keys.lineage);
         let manifest = folder.manifest_path(&self.backup_id);
-        let (generation, has_backup, last) = try_join!(
+        let (generation, has_backup, last, ()) = try_join!(
             folder.generation_for(own),
             folder.has(&manifest),
-            folder.increments_from((lineage, self.tail.seal), &self.at_tail.0)
+            folder.increments_from((lineage, self.tail.seal), &self.at_tail.0),
+            self.pages.examine(self.keys.count())
         )?;
         Ok(has_backup && generation == Some(lineage.generation) && last.len() == self.at_tail.1)
+    }
+
+    /// Ensures that the newest point has its keys. The caller has checked that it is of its history.
+    pub async fn repair_keys(&mut self) -> Result<(), BackupError> {
+        self.pages.repair(self.keys.count()).await
     }
 
     /// Writes the sign of life of a store that has nothing to upload. `covering_seal` has all its changes up to now.
     pub async fn report_idle(&self, now_us: u64, covering_seal: u64) -> Result<(), BackupError> {
         let unchanged_since = (covering_seal == self.tail.seal).then(|| self.at_tail.0.clone());
         let sign = SignOfLife { time_us: now_us, makes_backup: false };
-        self.folder.write_alive(&Alive { sign, unchanged_since }).await
+        self.writer.folder.write_alive(&Alive { sign, unchanged_since }).await
     }
 
     /// Uploads the increment from the tail to a later checkpoint, and returns its size in bytes. `digests`: those of
@@ -129,7 +143,6 @@ impl Uploader {
         job: &mut Job,
     ) -> Result<u64, BackupError> {
         let (checkpoint, keys) = without_keys(checkpoint)?;
-        self.write_keys(&keys, job).await?;
         let increment =
             Increment::after(self.tail.position, &checkpoint, sealed).map_err(StoreError::from)?;
         let encoded = increment.encode();
@@ -144,22 +157,21 @@ impl Uploader {
         let contents = [beginning, encoded].into_iter().map(Contents::Encoded);
         let contents = contents.chain(increment.files().map(Contents::Sealed)).collect();
         let path = self.folder.increment_path(&listed);
-        let bytes = self.writer.write(&path, &self.source.store, contents, job).await?;
+        // The keys come first. Otherwise the point could restore an erased key, or lack one.
+        let adds_keys = keys.count() > self.keys.count();
+        if adds_keys {
+            self.pages.write(self.keys.count()..keys.count(), job).await?;
+        }
+        if keys.erasure_revision() > self.keys.revision() {
+            self.writer.folder.update_pages(&self.source.keys, Some(self.keys.revision())).await?;
+        }
+        let confirming = async { if adds_keys { self.pages.confirm().await } else { Ok(()) } };
+        let (written, confirmed) =
+            join!(self.writer.write(&path, &self.source.store, contents, job), confirming);
+        let bytes = confirmed.and(written)?;
         (self.tail, self.keys) = (Tail::of(&head.manifest, &checkpoint), keys);
         self.at_tail = (head.manifest.id_prefix(), 1);
         Ok(bytes)
-    }
-
-    /// Writes the pages with new and erased keys. Otherwise the point could lack a key, or restore an erased one.
-    async fn write_keys(&self, keys: &Keys, job: &Job) -> Result<(), BackupError> {
-        let (source, written) = (&self.source.keys, &self.keys);
-        if keys.count() > written.count() {
-            self.writer.folder.write_pages(source, written.count() / KEY_PAGE_KEYS, job).await?;
-        }
-        if keys.erasure_revision() > written.revision() {
-            self.writer.folder.update_pages(source, Some(written.revision())).await?;
-        }
-        Ok(())
     }
 }
 

@@ -10,10 +10,13 @@ use reckon_engine::storage::{Checkpoint, Identity, Pin, Store};
 
 use crate::digest;
 use crate::error::BackupError;
+use crate::increments::Listed;
 use crate::job::{Job, Phase};
 use crate::keys::{KeySource, check_keys};
 use crate::lock::{self, Lock};
-use crate::manifest::{FORMAT_VERSION, File, FirstChange, FirstEvent, LastLog, Manifest, Times};
+use crate::manifest::{
+    FORMAT_VERSION, File, FirstChange, FirstEvent, LastLog, Manifest, Times, state_of,
+};
 use crate::repository::Folder;
 use crate::upload::{Contents, upload};
 use crate::verify::{Thoroughness, verify_files};
@@ -73,10 +76,10 @@ async fn write(
 ) -> Result<Created, BackupError> {
     let (checkpoint, keys) = &without_keys(checkpoint)?;
     let encoded = checkpoint.encode();
-    let previous = last_backup(folder).await?;
+    let previous = previous_point(folder, checkpoint.seal).await?;
     let manifest = create_manifest(source, checkpoint, &encoded, keys, previous)?;
     if manifest.has_key_pages {
-        folder.write_pages(&source.keys, 0, job).await?;
+        folder.write_pages(&source.keys, job).await?;
     } else if manifest.needs_keys {
         let KeySource { reader, keyring, .. } = &source.keys;
         let needed = folder.write_single_table(&source.keys).await?;
@@ -134,8 +137,14 @@ async fn write(
     Ok(Created { id, manifest, uploaded_bytes, uploaded_files: uploaded.len() as u64 })
 }
 
-async fn last_backup(folder: &Folder) -> Result<Option<Previous>, BackupError> {
+/// The last increment, unless the increments have reached `seal`. Otherwise the last backup.
+async fn previous_point(folder: &Folder, seal: u64) -> Result<Option<Previous>, BackupError> {
     let Some(id) = folder.ids().await?.pop() else { return Ok(None) };
+    let is_between = |it: &Listed| it.seal < seal && Some((it.lineage, it.seal)) > state_of(&id);
+    if let Some(Listed { seal, position, .. }) = folder.newest_increment().await?.filter(is_between)
+    {
+        return Ok(Some(Previous { seal, position }));
+    }
     // A damaged backup must not prevent the next one.
     let last = folder.manifest(&id).await.ok();
     Ok(last.map(|Manifest { seal, position, .. }| Previous { seal, position }))

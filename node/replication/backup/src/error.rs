@@ -72,11 +72,21 @@ pub enum BackupError {
     #[error("{}", describe_promotion(.promotion, *.is_same_standby, .file))]
     Promoted {
         /// That promotion.
-        promotion: Promotion,
+        promotion: Box<Promotion>,
         /// Whether both nodes would found a store with the same id.
         is_same_standby: bool,
         /// The path of the promotion.
         file: String,
+    },
+    /// A promotion has replaced the store, and its backups were deleted afterwards.
+    #[error(
+        "the store {successor} has replaced the store {store}, whose backups at this location are deleted"
+    )]
+    Tidied {
+        /// The cluster id of the replaced store.
+        store: String,
+        /// That of the new one.
+        successor: String,
     },
     /// A take-over would make erased data readable again, also in new backups.
     #[error(
@@ -171,6 +181,7 @@ impl BackupError {
             | Self::Start(_) => true,
             Self::Store(error) => error.retryable(),
             Self::Url(_)
+            | Self::Tidied { .. }
             | Self::NotFound(_)
             | Self::Ambiguous(_)
             | Self::SameStore(_)
@@ -182,6 +193,21 @@ impl BackupError {
             | Self::Level { .. }
             | Self::Version { .. } => false,
         }
+    }
+
+    /// Whether the object store has refused the request, for lack of a right or because the object is in cold storage.
+    /// Its library has no kind of error for most of these.
+    pub(super) fn is_refusal(&self) -> bool {
+        self.lacks_right() || self.has_cause("409 Conflict")
+    }
+
+    /// Whether the credentials of the node do not permit the request.
+    pub fn lacks_right(&self) -> bool {
+        self.has_cause("403 Forbidden") || self.has_cause("Permission denied")
+    }
+
+    fn has_cause(&self, text: &str) -> bool {
+        matches!(self, Self::Repository { why, .. } if why.contains(text))
     }
 
     pub(super) fn damaged(object: &str, what: impl Into<String>) -> Self {

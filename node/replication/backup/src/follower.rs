@@ -12,13 +12,15 @@ use serde::{Deserialize, Serialize};
 use tokio::sync::{Mutex, MutexGuard, watch};
 
 use crate::error::BackupError;
-use crate::increments::{Chain, Files, Listed, Opened};
+use crate::increments::{Files, Listed, Opened};
 use crate::job::{Job, Phase};
 use crate::keys::{check_keys, restore_keys};
 use crate::manifest::{Manifest, state_of};
 use crate::owner::Lineage;
+use crate::plan::chain::Chain;
 use crate::repository::Folder;
 use crate::restore::{check_free_space, check_state, stage_backup};
+use crate::select::{Point, choose};
 
 /// The point whose state a standby has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,8 +90,26 @@ impl Follower {
                     return added;
                 }
             }
-            self.install_backup(&backup, job).await?;
+            match self.install_backup(&backup, job).await {
+                Err(damage @ BackupError::Damaged { .. }) => {
+                    let earlier = self.find_detour(&backup).await?.ok_or(damage)?;
+                    self.install_backup(&earlier, job).await?;
+                }
+                installed => installed?,
+            }
         }
+    }
+
+    /// A backup that is newer than the volume, and whose increments lead past a damaged one.
+    async fn find_detour(&self, damaged: &str) -> Result<Option<String>, BackupError> {
+        let newest = choose(&self.folder, &Point::Latest).await?;
+        let route = if newest.backup_id == damaged {
+            newest.through_earlier_backup(&self.folder).await?
+        } else {
+            Some(newest)
+        };
+        let own = self.intact_point().map(|own| own.state());
+        Ok(route.map(|it| it.backup_id).filter(|id| state_of(id) > own))
     }
 
     /// Returns the time of the source's sign of life. Fails while the source has changes that only its next backup will
@@ -138,10 +158,13 @@ impl Follower {
     /// Whether a backup is newer than the volume, or has the same seal of another history.
     async fn lacks(&self, backup: &str) -> Result<bool, BackupError> {
         let Some(own) = self.intact_point() else { return Ok(true) };
-        Ok(state_of(backup) > Some(own.state())
-            || (state_of(backup) == Some(own.state())
-                && backup != own.id
-                && self.folder.manifest(backup).await?.digest != own.manifest.digest))
+        if state_of(backup) != Some(own.state()) || backup == own.id {
+            return Ok(state_of(backup) > Some(own.state()));
+        }
+        match self.folder.manifest(backup).await {
+            Err(BackupError::Damaged { .. }) => Ok(false),
+            read => Ok(read?.digest != own.manifest.digest),
+        }
     }
 
     async fn add_chain(

@@ -224,7 +224,7 @@ pub(crate) fn name_digest(object: &[u8]) -> String {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
     pub fn manifest(seal: u64, created_us: u64) -> Manifest {

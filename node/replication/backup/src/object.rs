@@ -59,7 +59,15 @@ impl<'a> Object<'a> {
     pub async fn fetch_ahead(&mut self, bytes_max: u64) -> Result<(), BackupError> {
         if self.ahead.is_empty() && self.remaining() > 0 {
             let end = self.offset + self.remaining().min(bytes_max);
-            self.ahead = self.folder.get_range(&self.path, self.offset..end).await?;
+            self.ahead = match self.folder.get_range(&self.path, self.offset..end).await {
+                // Object stores report a range behind the end like any other failure.
+                Err(BackupError::Repository { .. })
+                    if self.folder.size(&self.path).await.is_some_and(|it| it < end) =>
+                {
+                    Bytes::new()
+                }
+                read => read?,
+            };
         }
         if self.ahead.is_empty() { Err(self.damaged("the file ends too early")) } else { Ok(()) }
     }

@@ -1,6 +1,7 @@
 //! The owner of a folder: a store, and one incarnation of it. Only the owner changes the folder. So neither a copy of
 //! the store nor another store with its cluster id can harm the backups.
 
+use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
 use reckon_engine::engine::Incarnation;
 use serde::{Deserialize, Serialize};
@@ -20,6 +21,11 @@ pub struct Lineage {
     pub generation: u64,
     /// The epoch of the store.
     pub epoch: u64,
+}
+
+impl Lineage {
+    /// That of a store that was never restored, recovered or taken over.
+    pub(crate) const FIRST: Self = Self { generation: 0, epoch: 1 };
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -45,6 +51,7 @@ impl Folder {
 
     /// Like [`Self::generation_for`], but a folder without an owner gets this one.
     pub async fn claim(&self, own: Option<Incarnation>) -> Result<u64, BackupError> {
+        self.check_not_tidied().await?;
         self.create(&self.owner_path(), self.encode_owner(own, 0)).await?;
         Ok(self.generation_for(own).await?.unwrap_or_default())
     }
@@ -77,13 +84,35 @@ impl Folder {
     /// Makes this incarnation the owner, and begins a generation. The earlier backups stay, and become the older ones.
     pub async fn take_over(&self, own: Incarnation) -> Result<(), BackupError> {
         let missing = || BackupError::NotFound(format!("{} has no backups", self.path));
-        let generation = self.owner().await?.ok_or_else(missing)?.generation + 1;
-        self.put(&self.owner_path(), self.encode_owner(Some(own), generation)).await
+        let replaced_in = self.tombstone().await?.map(|it| it.generation);
+        let generation = self.generation().await?.or(replaced_in).ok_or_else(missing)? + 1;
+        self.put(&self.owner_path(), self.encode_owner(Some(own), generation)).await?;
+        if replaced_in.is_some()
+            && let Err(error) = self.delete(&self.tombstone_path()).await
+        {
+            tracing::warn!(%error, "the store would close again if its folder were deleted");
+        }
+        Ok(())
     }
 
     /// Makes this incarnation the only one that deletes archives.
     pub async fn take_archives(&self, own: Incarnation) -> Result<(), BackupError> {
         self.put(&self.path.clone().join(ARCHIVES_OWNER), text_of(own).into_bytes()).await
+    }
+
+    /// Whether a store has taken the archives over after a time, in microseconds since 1970 UTC.
+    pub async fn has_taken_archives_since(&self, time_us: u64) -> Result<bool, BackupError> {
+        let path = self.path.clone().join(ARCHIVES_OWNER);
+        match self.objects.head(&path).await {
+            // Object stores record whole seconds.
+            Ok(object) => {
+                Ok(object.last_modified.timestamp() >= (time_us / 1_000_000).cast_signed())
+            }
+            Err(object_store::Error::NotFound { .. }) => Ok(false),
+            Err(error) => {
+                Err(BackupError::repository(format!("{path} cannot be looked up"))(error))
+            }
+        }
     }
 
     /// Whether the archives belong to another incarnation.

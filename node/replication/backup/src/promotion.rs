@@ -1,12 +1,15 @@
-//! The two files by which a store and its standbys communicate.
+//! The files by which a store and its standbys communicate.
 //!
 //! ```text
 //! alive.json                                 when the store last reached the folder without an increment
 //! promoted.json, promoted-{generation}.json  the standby that replaces the store
+//! ../{cluster id}.replaced.json              the tombstone: a copy of the promotion, in case the folder is deleted
 //! ```
 //!
 //! Each generation has at most one promotion. So a take-over cancels it, without a deletion.
 
+use futures::try_join;
+use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
 use reckon_base::limits;
 use serde::{Deserialize, Serialize};
@@ -23,6 +26,31 @@ pub struct Promotion {
     pub cluster_id: String,
     pub volume_id: String,
     pub node_name: String,
+    #[serde(default)]
+    pub stage: Stage,
+    /// The successor has the events of the store below this position. `None`: that is not decided, or not recorded.
+    #[serde(default)]
+    pub position: Option<u64>,
+}
+
+/// How far a promotion has come. It never returns to an earlier stage.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Stage {
+    /// The successor waits for the last state, so the store closes only if it can upload that.
+    Planned,
+    /// The successor may serve, so the store closes in any case. Release 0.2.4 knows only this stage.
+    #[default]
+    Final,
+    /// The backups of the store are deleted, and it may add no others: these could have keys that its successor erased.
+    Tidied,
+}
+
+/// The promotion in force for a store.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Replacement {
+    pub generation: u64,
+    pub promotion: Promotion,
 }
 
 impl Promotion {
@@ -54,8 +82,81 @@ impl Folder {
         self.get_json(&self.promotion_path(generation)).await
     }
 
-    /// Writes a promotion. Fails if another node was first, unless that is of the same standby and `replaces_own` is
-    /// set.
+    /// The promotion of the current generation. It applies to all stores with this cluster id, also to copies.
+    pub async fn replacement(&self) -> Result<Option<Replacement>, BackupError> {
+        // A starting node waits only briefly, and most folders were never taken over.
+        let (owned, first) = try_join!(self.generation(), self.promotion(0))?;
+        if owned.is_none()
+            && let Some(mut replacement) = self.tombstone().await?
+        {
+            replacement.promotion.stage = Stage::Tidied;
+            return Ok(Some(replacement));
+        }
+        let generation = owned.unwrap_or(0);
+        let promotion = if generation == 0 { first } else { self.promotion(generation).await? };
+        Ok(promotion.map(|promotion| Replacement { generation, promotion }))
+    }
+
+    /// The id of the store that has replaced this one, for messages. `None`: there is none, or that is unknown.
+    pub async fn successor(&self) -> Option<String> {
+        let promotion = self.replacement().await.ok()??.promotion;
+        (promotion.stage > Stage::Planned).then_some(promotion.cluster_id)
+    }
+
+    /// The folders in this repository of the store that has replaced this one, of its successor, and so on.
+    pub(crate) async fn successors(&self) -> Vec<Self> {
+        let mut line = vec![self.clone()];
+        while let Some(id) = line[line.len() - 1].successor().await
+            && line.iter().all(|folder| folder.cluster_id() != id)
+        {
+            line.push(self.repository().folder(&id));
+        }
+        line.split_off(1)
+    }
+
+    /// Whether a successor has deleted the backups, so that the store may add nothing.
+    pub async fn is_tidied(&self) -> bool {
+        self.check_not_tidied().await.is_err()
+    }
+
+    pub(crate) async fn check_not_tidied(&self) -> Result<(), BackupError> {
+        // Without the right to list the whole bucket, S3 refuses the read of a missing object.
+        match self.replacement().await {
+            Ok(Some(Replacement { promotion, .. })) if promotion.stage == Stage::Tidied => {
+                Err(BackupError::Tidied {
+                    store: self.cluster_id().to_owned(),
+                    successor: promotion.cluster_id,
+                })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Fails if a take-over has cancelled the promotion.
+    pub(crate) async fn mark_tidied(&self, known: &Replacement) -> Result<(), BackupError> {
+        if self.replacement().await?.is_none_or(|now| now.generation != known.generation) {
+            return Err(BackupError::Busy("take-over".to_owned()));
+        }
+        let tidied = Promotion { stage: Stage::Tidied, ..known.promotion.clone() };
+        self.announce(known.generation, &tidied, false).await
+    }
+
+    /// The rights of a node may end at the folder, so a refusal counts as no tombstone.
+    pub(crate) async fn tombstone(&self) -> Result<Option<Replacement>, BackupError> {
+        use object_store::Error::{NotFound, PermissionDenied};
+        let path = self.tombstone_path();
+        match self.objects.head(&path).await {
+            Err(NotFound { .. } | PermissionDenied { .. }) => Ok(None),
+            _ => self.get_json(&path).await,
+        }
+    }
+
+    pub(crate) fn tombstone_path(&self) -> Path {
+        self.path.parent().unwrap_or_default().join(format!("{}.replaced.json", self.cluster_id()))
+    }
+
+    /// Writes a promotion, or its next stage. Fails if another node was first, unless that is of the same standby and
+    /// `replaces_own` is set.
     pub async fn announce(
         &self,
         generation: u64,
@@ -63,22 +164,29 @@ impl Folder {
         replaces_own: bool,
     ) -> Result<(), BackupError> {
         let path = self.promotion_path(generation);
-        let object = serde_json::to_vec(own).expect("a promotion is plain data");
+        let object = encode(own);
         if self.create(&path, object.clone()).await?
-            && !self.refuses_to_replace(&path, object.clone()).await?
+            && !self.refuses_to_replace(&path, object).await?
         {
             // Several nodes may have written it at the same moment. The last writer wins.
             tokio::time::sleep(limits::BACKUP_LOCK_SETTLE).await;
         }
         let lost = || BackupError::damaged(path.as_ref(), "it is missing after it was written");
         let first = self.promotion(generation).await?.ok_or_else(lost)?;
-        if first.is_of_same_node(own) {
-            Ok(())
-        } else if replaces_own && first.cluster_id == own.cluster_id {
-            self.put(&path, object).await
-        } else {
-            Err(self.promoted(generation, first, own))
+        if !(first.is_of_same_node(own) || (replaces_own && first.cluster_id == own.cluster_id)) {
+            return Err(self.promoted(generation, first, own));
         }
+        let promotion = Promotion { stage: own.stage.max(first.stage), ..own.clone() };
+        if promotion != first {
+            self.put(&path, encode(&promotion)).await?;
+        }
+        if promotion.stage > Stage::Planned {
+            let tombstone = encode(&Replacement { generation, promotion });
+            if let Err(error) = self.put(&self.tombstone_path(), tombstone).await {
+                tracing::warn!(%error, "the source would serve again if its folder were deleted");
+            }
+        }
+        Ok(())
     }
 
     /// Fails if this node could not write a promotion.
@@ -96,7 +204,7 @@ impl Folder {
     pub fn promoted(&self, generation: u64, promotion: Promotion, own: &Promotion) -> BackupError {
         let is_same_standby = promotion.cluster_id == own.cluster_id;
         let file = self.promotion_path(generation).to_string();
-        BackupError::Promoted { promotion, is_same_standby, file }
+        BackupError::Promoted { promotion: Box::new(promotion), is_same_standby, file }
     }
 
     /// The time is 0 if there is none.
@@ -118,14 +226,17 @@ impl Folder {
     }
 
     pub(crate) async fn write_alive(&self, alive: &Alive) -> Result<(), BackupError> {
-        let object = serde_json::to_vec(alive).expect("a sign of life is plain data");
-        self.put(&self.path.clone().join(ALIVE), object).await
+        self.put(&self.path.clone().join(ALIVE), encode(alive)).await
     }
 
     fn promotion_path(&self, generation: u64) -> Path {
         let suffix = if generation == 0 { String::new() } else { format!("-{generation}") };
         self.path.clone().join(format!("promoted{suffix}.json"))
     }
+}
+
+fn encode(contents: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(contents).expect("these files are plain data")
 }
 
 #[cfg(test)]
@@ -164,6 +275,8 @@ mod tests {
                 cluster_id: cluster_id.to_owned(),
                 volume_id: volume_id.to_owned(),
                 node_name: format!("node-{volume_id}"),
+                stage: Stage::Planned,
+                position: None,
             };
             let announced = folder.announce(generation, &own, replaces_own).await;
             match refusal {

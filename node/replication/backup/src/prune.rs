@@ -12,26 +12,11 @@ use crate::increments::Listed;
 use crate::job::Job;
 use crate::lock::Lock;
 use crate::manifest::{File, Manifest};
+use crate::plan::removal::{Keep, bases, expired};
+use crate::promotion::Replacement;
 use crate::repository::Folder;
 use crate::select::Selection;
 use crate::verify::{probe_files, verify_keys};
-
-/// The backups to keep. A backup is kept if one of the rules applies. The newest backup is always kept.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Keep {
-    /// The number of newest backups to keep.
-    pub last: u64,
-    /// The highest age of backups to keep, in microseconds.
-    pub within_us: u64,
-    /// All points of this time stay, in microseconds. Increments before the last backup before it are removed. 0: none.
-    pub window_us: u64,
-}
-
-impl Keep {
-    fn window_start_us(self, now_us: u64) -> Option<u64> {
-        (self.window_us > 0).then(|| now_us.saturating_sub(self.window_us))
-    }
-}
 
 /// The result of a removal.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -113,6 +98,30 @@ pub async fn delete(
     lock.release(removed).await
 }
 
+/// Removes all points and keys of a store that a promotion has replaced. That store can then add no others.
+pub async fn tidy(
+    folder: &Folder,
+    volume_id: &str,
+    replacement: &Replacement,
+    dry_run: bool,
+    job: &Job,
+) -> Result<Removed, BackupError> {
+    let planning = async { Removal::plan(folder, folder.ids().await?, Vec::new(), None).await };
+    if dry_run {
+        return Ok(planning.await?.summary());
+    }
+    let lock = Lock::acquire(folder, volume_id, "tidying", job).await?;
+    let removed = async {
+        folder.mark_tidied(replacement).await?;
+        let removed = planning.await?.execute(folder, &lock, job).await?;
+        folder.delete_all_keys().await?;
+        folder.delete_revocations().await?;
+        Ok(removed)
+    }
+    .await;
+    lock.release(removed).await
+}
+
 /// The objects that a prune or a deletion removes.
 #[derive(Debug)]
 struct Removal {
@@ -137,10 +146,8 @@ impl Removal {
         for needed in remaining.iter().flat_map(|(_, manifest)| manifest.objects()) {
             files.remove(&needed.digest);
         }
-        let first = window_start_us.map_or(0, |start_us| first_of_window(&remaining, start_us));
-        let bases: Vec<_> =
-            remaining[first..].iter().map(|(_, backup)| (backup.lineage(), backup.seal)).collect();
-        let increments = folder.increments_except_after(&bases).await?;
+        let increments =
+            folder.increments_except_after(&bases(&remaining, window_start_us)).await?;
         Ok(Self { ids, files, increments, remaining })
     }
 
@@ -194,93 +201,4 @@ async fn read_manifests(
         }
     }
     Ok(manifests)
-}
-
-/// The ids of the backups that are not to be kept. `backups` is in order, oldest first.
-fn expired(backups: &[(String, Manifest)], keep: Keep, now_us: u64) -> Vec<String> {
-    let counted = usize::try_from(keep.last.max(1)).unwrap_or(usize::MAX);
-    let in_window = keep.window_start_us(now_us).map(|start_us| first_of_window(backups, start_us));
-    let old = backups.len().saturating_sub(counted).min(in_window.unwrap_or(usize::MAX));
-    let too_old = |manifest: &Manifest| now_us.saturating_sub(manifest.created_us) > keep.within_us;
-    // In a folder that two stores have shared, the backup that was made last may have the lower seal.
-    let last_made =
-        backups.iter().max_by_key(|(_, manifest)| manifest.created_us).map(|(id, _)| id);
-    let removing =
-        backups[..old].iter().filter(|(id, manifest)| too_old(manifest) && Some(id) != last_made);
-    removing.map(|(id, _)| id.clone()).collect()
-}
-
-/// The index of the first backup that a point from `start_us` on needs.
-fn first_of_window(backups: &[(String, Manifest)], start_us: u64) -> usize {
-    let before = backups.iter().take_while(|(_, manifest)| manifest.created_us <= start_us);
-    before.count().saturating_sub(1)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::manifest::{FORMAT_VERSION, LastLog, Times};
-
-    fn backup(created_us: u64) -> (String, Manifest) {
-        let file = File { name: String::new(), digest: "0".repeat(64), bytes: 1 };
-        let manifest = Manifest {
-            format_version: FORMAT_VERSION,
-            cluster_id: String::new(),
-            store_name: String::new(),
-            epoch: 1,
-            node_id: 1,
-            node_name: String::new(),
-            seal: created_us,
-            position: 0,
-            events: 0,
-            streams: 0,
-            needs_keys: false,
-            has_key_pages: false,
-            uses_archives: None,
-            generation: 0,
-            last_log: LastLog { term: 1, index: 1 },
-            created_us,
-            last_event_us: 0,
-            times: Times::default(),
-            digest: String::new(),
-            checkpoint: file,
-            files: Vec::new(),
-        };
-        (created_us.to_string(), manifest)
-    }
-
-    #[test]
-    fn last_made_backup_stays_despite_its_seal() {
-        let backups: Vec<_> = [10, 40, 20, 30].map(backup).into();
-        assert_eq!(
-            expired(&backups, Keep { last: 1, within_us: 0, window_us: 0 }, 50),
-            ["10", "20"]
-        );
-    }
-
-    #[test]
-    fn window_keeps_the_last_backup_before_it() {
-        let backups: Vec<_> = [10, 20, 30, 40].map(backup).into();
-        for (window_us, removed) in [(5, 3), (20, 2), (21, 1), (45, 0)] {
-            let removing = expired(&backups, Keep { last: 0, within_us: 0, window_us }, 50);
-            assert_eq!(removing, ["10", "20", "30"][..removed], "a window of {window_us}");
-        }
-    }
-
-    #[test]
-    fn backups_are_kept_by_either_rule() {
-        let backups: Vec<_> = [10, 20, 30, 40].map(backup).into();
-        for (last, within_us, expected) in [
-            (0, 0, vec!["10", "20", "30"]),
-            (1, 0, vec!["10", "20", "30"]),
-            (3, 0, vec!["10"]),
-            (9, 0, vec![]),
-            (0, 25, vec!["10", "20"]),
-            (1, 30, vec!["10"]),
-            (3, 15, vec!["10"]),
-        ] {
-            let removing = expired(&backups, Keep { last, within_us, window_us: 0 }, 50);
-            assert_eq!(removing, expected, "the last {last}, within {within_us}");
-        }
-    }
 }

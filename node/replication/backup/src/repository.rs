@@ -11,6 +11,8 @@
 //! {prefix}/{cluster id}/probe.json               written only to test writes
 //! {prefix}/{cluster id}/archives/{epoch}/{id}    archived events; backups neither use nor delete them
 //! {prefix}/{cluster id}/keys, key-pages          the key tables; see `keys`
+//! {prefix}/{cluster id}/revocations              see `revocations.rs`
+//! {prefix}/{cluster id}.replaced.json            closes a replaced store whose folder is deleted
 //! ```
 //!
 //! This module does not depend on the sealed state of a store.
@@ -149,7 +151,8 @@ impl Repository {
 
     /// Fails if a store with this id has backups here.
     pub async fn check_unused(&self, cluster_id: &str) -> Result<(), BackupError> {
-        let is_used = self.folder(cluster_id).check_owner().await?;
+        let folder = self.folder(cluster_id);
+        let is_used = folder.check_owner().await? || folder.tombstone().await?.is_some();
         if is_used { Err(BackupError::SameStore(cluster_id.to_owned())) } else { Ok(()) }
     }
 
@@ -159,6 +162,11 @@ impl Repository {
             return Ok(self.folder(cluster_id));
         }
         let mut cluster_ids = self.cluster_ids().await?;
+        for id in cluster_ids.clone() {
+            if cluster_ids.len() > 1 && self.folder(&id).is_tidied().await {
+                cluster_ids.retain(|other| *other != id);
+            }
+        }
         match (cluster_ids.pop(), cluster_ids.is_empty()) {
             (Some(only), true) => Ok(self.folder(&only)),
             (Some(last), false) => {
@@ -173,6 +181,12 @@ impl Repository {
 impl Folder {
     pub fn cluster_id(&self) -> &str {
         &self.cluster_id
+    }
+
+    /// The repository of this folder, to read other folders.
+    pub(crate) fn repository(&self) -> Repository {
+        let prefix = self.path.parent().unwrap_or_default();
+        Repository { prefix, ..Repository::of(Arc::clone(&self.objects)) }
     }
 
     /// The same folder with a connection of its own, if it has one.

@@ -5,9 +5,10 @@ use reckon_base::limits;
 use reckon_engine::storage::Checkpoint;
 
 use crate::error::BackupError;
-use crate::increments::{Chain, Files, Listed, Opened};
+use crate::increments::{Files, Listed, Opened};
 use crate::job::Job;
 use crate::manifest::{Manifest, is_increment, state_of};
+use crate::plan::chain::Chain;
 use crate::repository::Folder;
 use crate::timeline::Timeline;
 
@@ -38,16 +39,27 @@ pub struct Selection {
     pub(crate) increments: Vec<Listed>,
     /// See [`Chain::joints`].
     joints: Vec<usize>,
+    /// A later backup whose manifest is damaged.
+    passed_backup: Option<String>,
 }
 
-/// Selects a point. An unreadable manifest and a missing increment are errors. They are not skipped, since that could
-/// restore an older state than requested.
+/// Like [`choose`], but also fails for a damaged manifest that a restore would pass.
+pub async fn choose_intact(folder: &Folder, point: &Point) -> Result<Selection, BackupError> {
+    let selection = choose(folder, point).await?;
+    if let Some(id) = &selection.passed_backup {
+        folder.manifest(id).await?;
+    }
+    Ok(selection)
+}
+
+/// Selects a point. A missing increment is an error, and so is a damaged manifest unless increments lead past it. To
+/// skip them could restore an older state than requested.
 pub async fn choose(folder: &Folder, point: &Point) -> Result<Selection, BackupError> {
     folder.check_owner().await?;
     if let Point::Time(time_us) = *point {
         let ids = folder.ids().await?;
         if ids.is_empty() {
-            return Err(no_backups(folder));
+            return Err(no_backups(folder).await);
         }
         let (id, notices) = Timeline::read(folder, &ids).await?.find(time_us).await?;
         return Ok(Selection { notices, ..choose_by_ids(folder, &Point::Id(id)).await? });
@@ -64,9 +76,19 @@ pub async fn choose(folder: &Folder, point: &Point) -> Result<Selection, BackupE
     Ok(selection)
 }
 
-fn no_backups(folder: &Folder) -> BackupError {
+async fn no_backups(folder: &Folder) -> BackupError {
+    if let Err(tidied @ BackupError::Tidied { .. }) = folder.check_not_tidied().await {
+        return BackupError::NotFound(tidied.to_string());
+    }
     let store = folder.cluster_id();
-    BackupError::NotFound(format!("the repository has no backups of the store {store}"))
+    let mut what = format!("the repository has no backups of the store {store}");
+    // The rights of a node may end at the folder.
+    let mut others = folder.repository().cluster_ids().await.unwrap_or_default();
+    others.retain(|other| other != store);
+    if !others.is_empty() {
+        what = format!("{what}; it has the stores {}", others.join(", "));
+    }
+    BackupError::NotFound(what)
 }
 
 async fn choose_by_ids(folder: &Folder, point: &Point) -> Result<Selection, BackupError> {
@@ -75,21 +97,42 @@ async fn choose_by_ids(folder: &Folder, point: &Point) -> Result<Selection, Back
     {
         return Ok(Selection::of_backup(id.clone(), folder.manifest(id).await?));
     }
-    let ids = folder.ids().await?;
-    for (index, id) in ids.iter().enumerate().rev() {
-        if matches!(point, Point::Id(wanted) if state_of(id) > state_of(wanted)) {
+    let mut ids = folder.ids().await?;
+    // The newest backup that may be the right one, but has a damaged manifest.
+    let mut passed = None;
+    for index in (0..ids.len()).rev() {
+        let id = ids[index].clone();
+        if matches!(point, Point::Id(wanted) if state_of(&id) > state_of(wanted)) {
             continue;
         }
-        let backup = folder.manifest(id).await?;
-        if point.includes(backup.position) {
-            let listed = folder.increments_after(&ids[index..], &folder.groups().await?).await?;
-            return Selection::of_backup(id.clone(), backup)
-                .continue_to(folder, point, listed)
-                .await;
+        let backup = match folder.manifest(&id).await {
+            Err(damage @ BackupError::Damaged { .. }) if state_of(&id).is_some() => {
+                ids.remove(index);
+                passed.get_or_insert((id, damage));
+                continue;
+            }
+            read => read?,
+        };
+        if !point.includes(backup.position) {
+            // The later backups of its lineage are too late as well.
+            passed.take_if(|(id, _)| state_of(id).is_some_and(|it| it.0 == backup.lineage()));
+            continue;
         }
+        let listed = folder.increments_after(&ids[index..], &folder.groups().await?).await?;
+        let listed_state = listed.last().map(|it| (it.lineage, it.seal));
+        let reached = listed_state.or_else(|| state_of(&id));
+        let passed_backup = match passed {
+            Some((passed, damage)) if reached < state_of(&passed) => return Err(damage),
+            passed => passed.map(|(id, _)| id),
+        };
+        let selection = Selection { passed_backup, ..Selection::of_backup(id, backup) };
+        return selection.continue_to(folder, point, listed).await;
+    }
+    if let Some((_, damage)) = passed {
+        return Err(damage);
     }
     Err(BackupError::NotFound(match point {
-        _ if ids.is_empty() => return Err(no_backups(folder)),
+        _ if ids.is_empty() => return Err(no_backups(folder).await),
         Point::Id(id) => format!("there is no backup before the increment {id}"),
         _ => "all backups have events after the requested point".to_owned(),
     }))
@@ -112,6 +155,7 @@ impl Selection {
             backup,
             increments,
             joints,
+            passed_backup: None,
         }
     }
 
@@ -192,6 +236,7 @@ impl Selection {
                 backup,
                 increments,
                 joints,
+                passed_backup: None,
             }));
         }
         Ok(None)

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 pub use error::NodeError;
 use futures::future::BoxFuture;
-pub use identity::Restored;
+pub use identity::{Founding, Restored};
 use reckon_api::v1;
 use reckon_backup::{BackupError, Repository};
 use reckon_base::environment::Environment;

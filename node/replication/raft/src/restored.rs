@@ -11,11 +11,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
-use openraft::storage::{RaftLogReader as _, RaftLogStorage as _};
+use openraft::EntryPayload;
+use openraft::storage::{RaftLogReader as _, RaftLogStorage as _, RaftLogStorageExt as _};
 use reckon_engine::engine::{self, CorruptState};
 use reckon_engine::storage::{Checkpoint, Identity, LogPosition, Store};
 use reckon_log::LogStore;
-use reckon_log::types::{Membership, PeerNode, StoredMembership, Vote};
+use reckon_log::types::{Entry, Group, Membership, PeerNode, StoredMembership, Vote};
 
 use super::snapshot::{encode_membership, log_id};
 
@@ -51,19 +52,24 @@ pub fn checkpoint(
     })
 }
 
-/// Writes the founder's vote and purges its log up to the first checkpoint, before Raft starts. Skips steps that an
-/// earlier start has completed, and does nothing for any other member.
+/// Writes the founder's vote, purges its log up to the first checkpoint, and adds the first group, before Raft starts.
+/// Skips steps that an earlier start has completed, and does nothing for any other member.
 pub async fn begin_log(identity: &Identity, store: &Store, log: &LogStore) -> io::Result<()> {
     let Some(checkpoint) = store.checkpoint() else { return Ok(()) };
-    if checkpoint.applied != BEGINNING || store.origin().is_none() {
+    let Some(origin) = store.origin().filter(|_| checkpoint.applied == BEGINNING) else {
         return Ok(());
-    }
+    };
     let mut log = log.clone();
     if log.get_log_reader().await.read_vote().await?.is_none() {
         log.save_vote(&Vote::new_committed(BEGINNING.term, identity.node_id)).await?;
     }
     if log.last_log_id().is_none() {
         log.purge(log_id(BEGINNING)).await?;
+    }
+    if log.last_log_id() == Some(log_id(BEGINNING)) && !origin.first_group.is_empty() {
+        let log_id = log_id(LogPosition { index: BEGINNING.index + 1, ..BEGINNING });
+        let payload = EntryPayload::Normal(Group(origin.first_group));
+        log.blocking_append([Entry { log_id, payload }]).await.map_err(io::Error::other)?;
     }
     Ok(())
 }
@@ -120,7 +126,7 @@ mod tests {
         (vote, log.last_log_id())
     }
 
-    fn founded(folder: &Path) -> Store {
+    fn founded(folder: &Path, first_group: &'static str) -> Store {
         let store = store(folder);
         let checkpoint = checkpoint(&backed_up(), 1, PeerNode::default(), true).unwrap();
         let origin = Origin {
@@ -129,6 +135,7 @@ mod tests {
             position: 0,
             last_event_us: 0,
             notices: Vec::new(),
+            first_group: first_group.into(),
         };
         store.install_with_identity(&checkpoint, &identity(1), &origin).unwrap();
         store
@@ -137,8 +144,8 @@ mod tests {
     #[tokio::test]
     async fn restored_log_starts_behind_checkpoint() {
         let folder = TempDir::new().unwrap();
-        let store = founded(folder.path());
-        let beginning = (Some(Vote::new_committed(1, 1)), Some(entry::log_id(1, 1)));
+        let store = founded(folder.path(), "commands");
+        let beginning = (Some(Vote::new_committed(1, 1)), Some(entry::log_id(1, 2)));
         // How many steps an earlier start had completed.
         for done in 0..3 {
             let log = log(folder.path(), done > 0);
@@ -154,7 +161,7 @@ mod tests {
     #[tokio::test]
     async fn later_vote_is_kept() {
         let folder = TempDir::new().unwrap();
-        let store = founded(folder.path());
+        let store = founded(folder.path(), "");
         let log = log(folder.path(), false);
         log.clone().save_vote(&Vote::new(5, 3)).await.unwrap();
         begin_log(&identity(1), &store, &log).await.unwrap();

@@ -26,6 +26,7 @@ unary "/reckon.v1.Backups/List" list(::reckon_api::v1::ListBackupsRequest) -> ::
 job "/reckon.v1.Backups/Verify" verify(::reckon_api::v1::VerifyBackupRequest) -> $crate::answer::Pages<::reckon_api::v1::VerifyBackupResponse> as VerifyStream;
 audited "/reckon.v1.Backups/Delete" delete(::reckon_api::v1::DeleteBackupRequest) -> ::reckon_api::v1::DeleteBackupResponse;
 audited "/reckon.v1.Backups/Prune" prune(::reckon_api::v1::PruneBackupsRequest) -> ::reckon_api::v1::PruneBackupsResponse;
+audited "/reckon.v1.Backups/Tidy" tidy(::reckon_api::v1::TidyBackupsRequest) -> ::reckon_api::v1::TidyBackupsResponse;
 audited "/reckon.v1.Backups/TakeOver" take_over(::reckon_api::v1::TakeOverRequest) -> ::reckon_api::v1::TakeOverResponse;
 job "/reckon.v1.Backups/Restore" restore(::reckon_api::v1::RestoreRequest) -> $crate::answer::Pages<::reckon_api::v1::RestoreResponse> as RestoreStream;
 unary "/reckon.v1.Backups/PlanRestore" plan_restore(::reckon_api::v1::PlanRestoreRequest) -> ::reckon_api::v1::PlanRestoreResponse;

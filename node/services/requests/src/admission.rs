@@ -167,13 +167,20 @@ pub fn stopping_status() -> Status {
     Reason::NotReady.plain("the node is stopping; use another node")
 }
 
+fn replaced_status(node: &Node) -> Status {
+    let Some(successor) = node.successor() else { return wire::refusal_status(&Refusal::Replaced) };
+    let message =
+        format!("a standby has replaced this store, which is closed; use the store {successor}");
+    Reason::StoreReplaced.status(message, [("successor", successor)])
+}
+
 /// Refuses requests and further pages if the node stops, its store is closed, or it is a read replica that lags.
 pub fn check_serving(node: &Node) -> Result<(), Status> {
     if node.draining() {
         return Err(stopping_status());
     }
     if node.is_replaced() {
-        return Err(wire::refusal_status(&Refusal::Replaced));
+        return Err(replaced_status(node));
     }
     node.check_lag().map_err(|why| Reason::NotReady.plain(why))
 }
@@ -183,7 +190,7 @@ pub async fn interruption(node: &Node) -> Status {
     tokio::select! {
         biased;
         () = node.wait_for_drain() => stopping_status(),
-        () = node.wait_until_replaced() => wire::refusal_status(&Refusal::Replaced),
+        () = node.wait_until_replaced() => replaced_status(node),
         why = node.wait_for_lag() => Reason::NotReady.plain(why),
     }
 }

@@ -189,9 +189,9 @@ impl IntoStatus for ArchiveError {
                 Reason::ArchiveDamaged.status(message, [("object", object)])
             }
             Self::Copy | Self::Replaced => Reason::BackupForeign.plain(message),
+            Self::Timeout => Reason::ArchiveFailed.status(message, [("cause", "timeout")]),
             Self::ObjectStore(_)
             | Self::NoLocation
-            | Self::Timeout
             | Self::Unverified { .. }
             | Self::Compress(_)
             | Self::Superseded => Reason::ArchiveFailed.plain(message),

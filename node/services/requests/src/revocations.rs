@@ -2,6 +2,8 @@
 //!
 //! Each change is an ordinary append. Clients can neither write nor remove events of system streams.
 
+pub mod saved;
+
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -46,7 +48,7 @@ pub struct Revocations {
 #[derive(Debug, Clone, Default)]
 pub struct Known {
     pub set: Set,
-    /// When the store was restored, in seconds since 1970 UTC; 0: never.
+    /// When the store was restored, or promoted with a loss, in seconds since 1970 UTC; 0: never.
     pub restored_at: u64,
     pub progress: Progress,
     /// Increases with each change. At 0 nothing is revoked.
@@ -248,7 +250,7 @@ impl Revocations {
             return Ok(());
         }
         let (from, until) = (applied.next_version, reader.next_position());
-        let reading = move || (read_changes(&reader, from), reader.restored_us());
+        let reading = move || (read_changes(&reader, from), reader.succession().last_loss_us);
         let (changes, restored_us) = environment.offload.run(reading).await;
         let changes = changes?;
         if changes.is_empty() && is_same_progress {
@@ -287,15 +289,25 @@ impl Revocations {
 
 fn read_changes(reader: &StateReader, first: u64) -> Result<Vec<Change>, LoadError> {
     let mut changes = Vec::new();
+    visit_changes(reader, first, |change, _| changes.push(change))?;
+    Ok(changes)
+}
+
+/// Passes the changes from a version on, each with its position.
+fn visit_changes(
+    reader: &StateReader,
+    first: u64,
+    mut visit: impl FnMut(Change, u64),
+) -> Result<(), LoadError> {
     let mut next = Some(first);
     while let Some(from) = next {
         let page = reader.read_stream(&StreamRead { from, ..StreamRead::of(STREAM) })?;
         for recorded in &page.events {
-            changes.push(serde_json::from_slice(recorded.event().data)?);
+            visit(serde_json::from_slice(recorded.event().data)?, recorded.position);
         }
         next = page.next;
     }
-    Ok(changes)
+    Ok(())
 }
 
 /// The changes in one entry of the log. Commands that cannot be decoded are skipped: apply reports them.

@@ -106,6 +106,16 @@ async fn restore_needs_no_right_to_write() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn prune_without_right_is_not_retried() {
+    let Some(server) = S3Server::start().await else { return };
+    let (Location { url, .. }, store) = start_with_backup(&server).await;
+    server.deny(&["s3:PutObject"], "*");
+    let prune = ["backup", "prune", "--to", &url, "--keep-last", "1", "--output", "json"];
+    let refusal = reckon_fails(&store.nodes[0], &prune);
+    assert!(refusal.contains(r#""retryable":false,"exit_code":1"#), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn first_backup_reports_missing_right_to_delete() {
     let Some(server) = S3Server::start().await else { return };
     server.deny(&["s3:DeleteObject"], "*");

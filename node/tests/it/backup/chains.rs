@@ -10,7 +10,10 @@ use serde_json::Value;
 use tonic::Status;
 
 use super::support::{BackupFolder, back_up, read_everything, restore, verify};
-use super::uploads::{append_and_upload, check_point, increments, prepare, start, start_empty};
+use super::uploads::{
+    append_and_upload, check_point, followed, increments, prepare, start, start_empty,
+    start_standby,
+};
 
 /// A store with increments before and after its second backup.
 async fn store_with_two_backups(folder: &BackupFolder) -> Store {
@@ -72,6 +75,26 @@ async fn restore_passes_a_damaged_backup() {
     fs::remove_file(&increments(&folder)[0]).expect("a file");
     let refused = restore(&empty.nodes[0], &url, "new", None).await.expect_err("no chain is whole");
     assert_eq!(Reason::of(&refused), Some(Reason::BackupDamaged), "{refused}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn standby_and_restore_pass_a_damaged_manifest() {
+    let folder = BackupFolder::new();
+    let url = folder.url();
+    let store = store_with_two_backups(&folder).await;
+    let end = append_and_upload(&store.nodes[0], "last").await;
+    let events = read_everything(&store.nodes[0]).await.expect("a read");
+    drop(store);
+
+    for damaged in
+        [checkpoint_of_newest_backup(&folder), folder.manifests().pop().expect("a backup")]
+    {
+        fs::write(damaged, "damage").expect("a file");
+        followed(&start_standby(1, (&url, None), "successor").await.nodes[0], end).await;
+    }
+    let empty = start_empty(None).await;
+    verify(&empty.nodes[0], &url, "").await.expect_err("the backup is damaged");
+    check_point(empty, &url, None, (&events, end)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

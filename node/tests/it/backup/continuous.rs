@@ -316,6 +316,16 @@ fn copy_contents(from: &Path, to: &Path) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn rolled_back_volume_adds_no_increment() {
+    check_rollback(0).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn rollback_is_detected_without_remembered_seals() {
+    check_rollback(8).await;
+}
+
+/// The store makes so many seals, and restarts, before it reaches its location again.
+async fn check_rollback(hidden_seals: usize) {
     let folder = BackupFolder::new();
     let (url, mut store) = (folder.url(), prepare(1, &folder.url()));
     start(&mut store).await;
@@ -330,6 +340,17 @@ async fn rolled_back_volume_adds_no_increment() {
 
     fs::remove_dir_all(data.join("log")).expect("the log is removed");
     copy_contents(&saved, &data);
+    if hidden_seals > 0 {
+        store.nodes[0].set("backup.continuous_url=");
+        store.nodes[0].start();
+        store.ready().await;
+        for _ in 0..hidden_seals {
+            append(&store.nodes[0], "other").await;
+            store.nodes[0].write_checkpoint().await;
+        }
+        store.nodes[0].kill();
+        store.nodes[0].set(&format!("backup.continuous_url={url}"));
+    }
     store.nodes[0].start();
     let node = &store.nodes[store.ready().await];
     for _ in 0..3 {

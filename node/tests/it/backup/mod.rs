@@ -12,6 +12,7 @@ mod refusals;
 mod s3;
 mod scavenge;
 mod standby;
+mod succession;
 pub mod support;
 mod times;
 pub mod uploads;

@@ -24,7 +24,7 @@ use super::uploads::{
     prepare, start, start_empty, start_following, start_standby, uploaded, wait_for_standby,
 };
 
-const PROMOTE: [&str; 2] = ["standby", "promote"];
+pub const PROMOTE: [&str; 2] = ["standby", "promote"];
 
 async fn refusal_of_append(node: &NodeProcess) -> Option<Reason> {
     let refused = send(node, append_request("refused", |_| Vec::new())).await;
@@ -32,7 +32,7 @@ async fn refusal_of_append(node: &NodeProcess) -> Option<Reason> {
 }
 
 /// Appends until the node says that its store is closed. No append may succeed before.
-async fn wait_until_closed(node: &NodeProcess) {
+pub async fn wait_until_closed(node: &NodeProcess) {
     eventually("the store is closed", || async {
         (refusal_of_append(node).await == Some(Reason::StoreReplaced)).then_some(())
     })
@@ -40,7 +40,7 @@ async fn wait_until_closed(node: &NodeProcess) {
 }
 
 /// Asks once, and does not wait for the result. Returns the volume id. The operator sets `is_only_founder`.
-async fn request_promotion(node: &NodeProcess, is_only_founder: bool) -> String {
+pub async fn request_promotion(node: &NodeProcess, is_only_founder: bool) -> String {
     let volume_id = node.status().await.expect("a status").volume_id;
     let request = v1::PromoteStandbyRequest {
         volume_id: volume_id.clone(),
@@ -225,7 +225,6 @@ async fn source_closes_after_its_backups_are_deleted() {
     })
     .await;
 
-    // The manual orders this.
     for path in sorted_entries(&old_folder).iter().filter(|path| path.is_dir()) {
         fs::remove_dir_all(path).expect("a folder");
     }
@@ -302,7 +301,7 @@ async fn wrong_standby_is_refused_and_closes_nothing() {
         (
             &url,
             &["--cluster-id", "new", "--from-cluster-id", "other"],
-            "no backups of the store other",
+            &format!("no backups of the store other; it has the stores {id}"),
         ),
         (&url, &["--cluster-id", &id], "needs another id"),
     ] {

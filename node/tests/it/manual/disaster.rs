@@ -1,7 +1,7 @@
 //! The pages about a standby and a disaster.
 
 use super::page::{Page, assert_contains, endpoint, prepare_dev_store};
-use crate::backup::support::{BackupFolder, expect_events_on_all_nodes, read_everything};
+use crate::backup::support::{BackupFolder, back_up, expect_events_on_all_nodes, read_everything};
 use crate::backup::uploads::{
     QUIET_TIME_VARIABLE, SHORT_QUIET_TIME_MS, append_and_upload, followed, loss_nonce, prepare,
     start, start_standby,
@@ -35,4 +35,9 @@ async fn standby_replaces_a_lost_store_as_documented() {
     for store in [&first, &second] {
         expect_events_on_all_nodes(store, &events).await;
     }
+
+    back_up(founder, &url).await.expect("a backup");
+    let mut tidying = Page::open("node/docs/disaster.md#Delete the old backups", founder);
+    tidying.change("s3://backups/orders", &url);
+    assert_contains(&tidying.run_rest().await, &["1 would be removed", "1 removed"]);
 }

@@ -103,6 +103,7 @@ pub(super) fn node_view(status: &v1::StatusResponse) -> NodeView {
         continuous_backup: status.continuous_backup.clone(),
         standby: status.standby.clone(),
         replaced: status.replaced,
+        successor: Some(status.successor.clone()).filter(|it| !it.is_empty()),
         origin: status.origin.clone(),
     }
 }

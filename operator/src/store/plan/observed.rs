@@ -358,6 +358,8 @@ pub struct NodeView {
     pub standby: Option<v1::StandbyStatus>,
     /// The store is closed, because a standby has replaced it.
     pub replaced: bool,
+    /// The cluster id of that standby, if the node knows it.
+    pub successor: Option<String>,
     /// The point from which this member has restored the store.
     pub origin: Option<v1::OriginStatus>,
 }

@@ -84,11 +84,18 @@ pub fn status(observed: &Observed) -> Option<StandbyStatus> {
 
 /// Replaces the verdict of a closed store. Its members are still managed, because a take-over can open it again.
 pub(super) fn report_replaced(observed: &Observed, verdict: &mut Verdict) {
-    let is_replaced =
-        observed.leader().is_some_and(|pod| pod.node.as_ref().is_some_and(|it| it.replaced));
-    if is_replaced && verdict.outcome != Outcome::Stalled {
-        let message = "A standby has replaced this store, so it is closed and refuses clients. To use this place \
-                       again, delete this EventStore and its claims, and create a standby of the new store.";
+    let replaced = observed.leader().and_then(|pod| pod.node.as_ref()).filter(|it| it.replaced);
+    if let Some(node) = replaced
+        && verdict.outcome != Outcome::Stalled
+    {
+        let successor = node
+            .successor
+            .as_ref()
+            .map_or("A standby".to_owned(), |id| format!("The standby with the cluster id {id}"));
+        let message = format!(
+            "{successor} has replaced this store, so it is closed and refuses clients. To use this place \
+             again, delete this EventStore and its claims, and create a standby of the new store."
+        );
         *verdict =
             Verdict { quorum: verdict.quorum, ..Verdict::stalled(reason::REPLACED, message) };
     }
@@ -207,7 +214,7 @@ fn promote(observed: &Observed, wanted: &StandbySpec) -> Option<(Option<Action>,
         }
         Some(nonce) => {
             let why = if is_announced {
-                "has not sent its last increment (if it runs, its status shows why)"
+                "has not sent its last increment (if it runs, it serves until it can upload, and its status shows why)"
             } else {
                 "is not told to close, and may still serve"
             };

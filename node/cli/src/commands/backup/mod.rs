@@ -2,6 +2,7 @@
 
 mod show;
 mod standby;
+mod tidy;
 
 use std::time::Duration;
 
@@ -127,6 +128,7 @@ Examples:
         #[arg(long)]
         dry_run: bool,
     },
+    Tidy(tidy::Tidy),
     /// Declare that this store has replaced the one that it was copied from. It may then change that store's backups
     /// and delete its archives. Also opens a store that a promotion has closed.
     #[command(after_help = "Examples:\n  reckon backup take-over --to s3://backups/orders")]
@@ -264,6 +266,7 @@ impl Backup {
                 print_removed(&pruned, Some(pruned.kept), dry_run, output)?;
                 if pruned.kept == 0 { output.notice(NO_BACKUPS) } else { Ok(()) }
             }
+            Command::Tidy(tidy) => tidy.run(client, output).await,
             Command::TakeOver { url } => {
                 output.confirmation.ask("take over the backups and archives of its original")?;
                 client

@@ -39,6 +39,22 @@ struct PrintedIncrements<'a> {
     position: u64,
     last_event_us: u64,
     is_broken: bool,
+    gaps: Vec<PrintedGap>,
+}
+
+#[derive(Debug, Serialize)]
+struct PrintedGap {
+    from_position: u64,
+    to_position: u64,
+    from_us: u64,
+    to_us: u64,
+}
+
+impl From<&v1::PointGap> for PrintedGap {
+    fn from(gap: &v1::PointGap) -> Self {
+        let v1::PointGap { from_position, to_position, from_us, to_us } = *gap;
+        Self { from_position, to_position, from_us, to_us }
+    }
 }
 
 impl<'a> From<&'a v1::Backup> for Printed<'a> {
@@ -69,6 +85,7 @@ impl<'a> From<&'a v1::Backup> for Printed<'a> {
                 position: chain.position,
                 last_event_us: chain.last_event_us,
                 is_broken: chain.is_broken,
+                gaps: chain.gaps.iter().map(PrintedGap::from).collect(),
             }),
         }
     }
@@ -109,6 +126,10 @@ struct PrintedUnreadable<'a> {
 }
 
 pub fn print_list(listed: &v1::ListBackupsResponse, output: &mut Output) -> Result<(), Failure> {
+    let v1::ListBackupsResponse { cluster_id, successor, .. } = listed;
+    if !successor.is_empty() {
+        output.notice(&format!("the store {successor} has replaced the store {cluster_id}"))?;
+    }
     if output.is_json() {
         for backup in &listed.backups {
             output.json(&Printed::from(backup))?;
@@ -149,6 +170,15 @@ pub fn print_list(listed: &v1::ListBackupsResponse, output: &mut Output) -> Resu
             chain.position,
             last_event(chain.last_event_us)
         ))?;
+        for gap in &chain.gaps {
+            output.line(&format!(
+                "  no point between position {} (last event {}) and position {} (last event {})",
+                gap.from_position,
+                last_event(gap.from_us),
+                gap.to_position,
+                last_event(gap.to_us)
+            ))?;
+        }
     }
     for (id, error) in &listed.unreadable {
         output.line(&format!("{id} cannot be read: {}", output::escape_control(error)))?;
@@ -272,16 +302,16 @@ impl<'a> From<&'a v1::RestoredStore> for PrintedRestored<'a> {
     }
 }
 
-/// Says that a new store needs the archives of its origin.
+/// Says that a new store needs the archives of its origin, and what it lacks.
 pub fn report_origin(restored: &v1::RestoredStore, output: &mut Output) -> Result<(), Failure> {
     let notice =
         "archived events are not in the backup: the store needs the archive.url of its origin";
-    output.notices(restored.uses_archives.then(|| notice.to_owned()))
+    output.notices(restored.uses_archives.then(|| notice.to_owned()))?;
+    output.notices(restored.notices.iter().cloned())
 }
 
 pub fn print_restored(restored: &v1::RestoredStore, output: &mut Output) -> Result<(), Failure> {
     report_origin(restored, output)?;
-    output.notices(restored.notices.iter().cloned())?;
     if output.is_json() {
         return output.json(&PrintedRestored::from(restored));
     }

@@ -218,7 +218,7 @@ fn print_promoted(promoted: v1::PromotedStore, output: &mut Output) -> Result<()
         output.notice("the source is not closed until this node can write to its location: keep its clients away")?;
     }
     output.notice(
-        "erasures in the new store do not reach the source and its backups: delete these when you no longer need them",
+        "erasures in the new store do not reach the source and its backups: `reckon backup tidy` deletes the latter",
     )?;
     if output.is_json() {
         return output.json(&Printed {
@@ -305,7 +305,7 @@ impl PrintedStandby<'_> {
         }
         parts.extend(match (self.loss_nonce, self.is_announced) {
             (Some(nonce), is_announced) => {
-                let why = if is_announced { "has not sent its last increment (if it runs, its status shows why)" } else { "is not told to close, and may still serve" };
+                let why = if is_announced { "has not sent its last increment (if it runs, it serves until it can upload, and its status shows why)" } else { "is not told to close, and may still serve" };
                 Some(format!("the source {why}: the nonce {nonce} approves the loss of its events from position {position} on"))
             }
             (None, true) => Some("the promotion waits for the source to close".to_owned()),

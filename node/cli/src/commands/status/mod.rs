@@ -184,6 +184,8 @@ struct PrintedNode<'a> {
     standby: Option<PrintedStandby<'a>>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     replaced: bool,
+    #[serde(skip_serializing_if = "str::is_empty")]
+    successor: &'a str,
 }
 
 #[derive(Debug, Serialize)]
@@ -226,6 +228,7 @@ impl<'a> From<&'a v1::StatusResponse> for PrintedNode<'a> {
             continuous_backup: status.continuous_backup.as_ref().map(PrintedContinuous::from),
             standby: status.standby.as_ref().map(PrintedStandby::from),
             replaced: status.replaced,
+            successor: &status.successor,
             fence: status
                 .fence
                 .as_ref()

@@ -43,3 +43,33 @@ fn successor_is_open_and_keeps_the_rules() {
     let successor = SmallState::decode(&successor).unwrap();
     assert_eq!((successor.closed_generation, &successor.retention[..]), (None, &b"rules"[..]));
 }
+
+#[test]
+fn succession_grows_until_a_restore() {
+    let restore = |state: &[u8], time_us| {
+        with_restore_time(&restored_state(state, true).unwrap(), time_us).unwrap()
+    };
+    let promote = |source: &[u8], id, loss_us| {
+        with_succession_of(&restore(source, 99), source, id, loss_us).unwrap()
+    };
+    let inherited = |state: &[u8]| {
+        let it = SmallState::decode(state).unwrap().succession();
+        (
+            it.branched_us,
+            it.last_loss_us,
+            it.predecessors.into_iter().map(|it| it.cluster_id).collect::<String>(),
+        )
+    };
+    let mut first = SmallState::decode(&closed().shared.read().encoded_state()).unwrap();
+    first.level = FeatureLevel::INCREMENTS;
+    assert_eq!(inherited(&promote(&first.encode(), "a", None)), (99, 99, String::new()));
+
+    first.level = FeatureLevel::SUCCESSION;
+    let second = promote(&restore(&first.encode(), 1), "a", Some(2));
+    let mut second = SmallState::decode(&second).unwrap();
+    second.closed_generation = Some(0);
+    assert_eq!(closed_generation(&second.encode()), Ok(Some(0)));
+    let third = promote(&second.encode(), "b", None);
+    assert_eq!(inherited(&third), (1, 2, "ab".to_owned()));
+    assert_eq!(inherited(&restore(&third, 3)), (3, 3, String::new()));
+}

@@ -142,6 +142,7 @@ fn crash_during_restore_leaves_full_or_empty_volume() {
         position: checkpoint.end_position,
         last_event_us: 1,
         notices: Vec::new(),
+        first_group: "commands".into(),
     };
     let disk = FaultyVolume::default();
     let store = driven::open(&disk).unwrap();

@@ -2,12 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use reckon_base::limits::{ARCHIVE_CALL_TIMEOUT, ARCHIVES_PAGE_MAX, SWEEP_FAILURES_MAX};
+use reckon_base::limits::{
+    ARCHIVE_CALL_TIMEOUT, ARCHIVES_PAGE_MAX, DELETED_OBJECTS_REMEMBERED, SWEEP_FAILURES_MAX,
+};
 use reckon_engine::engine::archives::{
     Archive, ArchiveCommand, ArchiveObject, Indexed, JOURNAL_STREAM, JournalEntry, index_stream,
 };
 use reckon_engine::engine::{
-    Command, CutOutcome, Incarnation, Outcome, Scavenge, StateReader, StreamCut,
+    Command, CutOutcome, Incarnation, Outcome, Scavenge, StateReader, StreamCut, Succession,
 };
 use reckon_raft::Member;
 use tokio::time::{Instant, timeout_at};
@@ -15,6 +17,16 @@ use tokio::time::{Instant, timeout_at};
 use super::archiver::journal;
 use super::format::decode_directory;
 use super::{ArchiveError, Archiver, Damage};
+
+/// What the deletion of an archive has done to its object.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    Deleted,
+    /// It has other archives.
+    Shared,
+    /// Another store may read it.
+    Foreign,
+}
 
 impl Archiver {
     /// Fails if the store has archives, but its URL is missing or does not lead to them.
@@ -70,6 +82,46 @@ impl Archiver {
         Ok(oldest)
     }
 
+    /// Deletes the objects of deleted archives ahead of the sweep. Returns why some stay, for users.
+    pub async fn delete_objects(
+        &self,
+        member: &Member,
+        deleted: &[Indexed<Archive>],
+        deadline: Instant,
+    ) -> Vec<String> {
+        let succession = member.reader().succession();
+        let mut notices = BTreeSet::new();
+        for object in deleted.iter().map(|it| &it.entry.object) {
+            let fate = if is_inherited_or_own(object, &member.identity().cluster_id, &succession) {
+                self.within(deadline, self.delete_if_unused(member, object, true)).await
+            } else {
+                Ok(Fate::Foreign)
+            };
+            let why = match &fate {
+                Ok(Fate::Deleted) => continue,
+                Ok(Fate::Shared) => {
+                    "until the archives of other streams in the same objects are deleted".to_owned()
+                }
+                Ok(Fate::Foreign) => format!(
+                    "in objects of the store {}, which may still read them",
+                    object.cluster_id
+                ),
+                Err(error @ ArchiveError::Damaged { .. }) => {
+                    format!("in an object that may be in use: {error}")
+                }
+                Err(ArchiveError::Timeout) => {
+                    "until the leader has deleted their objects in the background".to_owned()
+                }
+                Err(error) => format!("until the leader can delete their objects: {error}"),
+            };
+            notices.insert(format!("archived bytes stay {why}"));
+            if fate.is_err() {
+                break;
+            }
+        }
+        notices.into_iter().collect()
+    }
+
     /// Deletes the unused objects of the journal's first page, and removes that page. An object that cannot be read or
     /// deleted gets a new entry at the end. Returns whether the next page should follow at once.
     pub async fn sweep(&self, member: &Member) -> Result<bool, ArchiveError> {
@@ -83,19 +135,21 @@ impl Archiver {
             self.within(soon(), journal(member, JournalEntry::Sweep)).await?;
         }
         let (identity, restored_us) = (member.identity(), member.reader().restored_us());
+        let succession = member.reader().succession();
         let (mut seen, mut failed, mut swept) = (BTreeSet::new(), Vec::new(), 0);
         for entry in &entries {
             if failed.len() >= SWEEP_FAILURES_MAX {
                 break;
             }
             swept += 1;
-            let own = own_object(entry, &identity.cluster_id, identity.epoch, restored_us);
+            let own =
+                own_object(entry, &identity.cluster_id, identity.epoch, restored_us, &succession);
             let existed = matches!(entry.entry, JournalEntry::Deletion(_));
             let Some(object) = own.filter(|object| seen.insert((object.id, existed))) else {
                 continue;
             };
             match self.within(soon(), self.delete_if_unused(member, object, existed)).await {
-                Ok(()) => {}
+                Ok(_) => {}
                 // Without its directory the object may be in use.
                 Err(error @ ArchiveError::Damaged { .. }) => {
                     tracing::warn!(%error, "a sweep skips a damaged archive object");
@@ -124,9 +178,9 @@ impl Archiver {
         member: &Member,
         object: &ArchiveObject,
         existed: bool,
-    ) -> Result<(), ArchiveError> {
+    ) -> Result<Fate, ArchiveError> {
         if self.deleted.lock().contains(&object.id) {
-            return Ok(());
+            return Ok(Fate::Deleted);
         }
         let (folder, path) = self.locate(object)?;
         let read = || async {
@@ -143,39 +197,69 @@ impl Archiver {
             // The location may have come back after the first read.
             directory = read().await?;
         }
-        let Some(directory) = directory else { return Ok(()) };
+        let Some(directory) = directory else { return Ok(Fate::Deleted) };
         let (reader, checked) = (member.reader(), object.clone());
-        if !member.offload().run(move || is_used(&reader, &checked, &directory)).await? {
-            self.check_not_replaced(member).await?;
-            folder.delete(&path).await?;
-            self.metrics().count_swept_object();
-            let mut deleted = self.deleted.lock();
-            deleted.push_front(object.id);
-            deleted.truncate(ARCHIVES_PAGE_MAX);
+        if member.offload().run(move || is_used(&reader, &checked, &directory)).await? {
+            return Ok(Fate::Shared);
         }
-        Ok(())
+        if self.has_reopened_reader(member, object).await? {
+            return Ok(Fate::Foreign);
+        }
+        self.check_not_replaced(member).await?;
+        folder.delete(&path).await?;
+        self.metrics().count_swept_object();
+        let mut deleted = self.deleted.lock();
+        deleted.push_front(object.id);
+        deleted.truncate(DELETED_OBJECTS_REMEMBERED);
+        Ok(Fate::Deleted)
+    }
+
+    /// Whether a take-over has opened a replaced store again that knows the object.
+    async fn has_reopened_reader(
+        &self,
+        member: &Member,
+        object: &ArchiveObject,
+    ) -> Result<bool, ArchiveError> {
+        let predecessors = member.reader().succession().predecessors;
+        for reader in predecessors.iter().skip_while(|it| it.cluster_id != object.cluster_id) {
+            if self
+                .repository()?
+                .folder(&reader.cluster_id)
+                .has_taken_archives_since(reader.sealed_us)
+                .await?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 }
 
 /// The object of an entry, if this store may delete it. An upload of an earlier epoch, or of the origin of a restored
-/// store, may be committed in a part of the log that this store does not have. An object from before the restore is
-/// that of an origin, even if that had the same cluster id.
+/// store, may be committed in a part of the log that this store does not have.
 pub(super) fn own_object<'a>(
     indexed: &'a Indexed<JournalEntry>,
     cluster_id: &str,
     epoch: u64,
     restored_us: u64,
+    succession: &Succession,
 ) -> Option<&'a ArchiveObject> {
-    let (object, is_decided) = match &indexed.entry {
+    match &indexed.entry {
         JournalEntry::Upload(object) => {
-            (object, object.epoch == epoch && indexed.epoch_us > restored_us)
+            let is_decided = object.epoch == epoch && indexed.epoch_us > restored_us;
+            (is_decided && object.cluster_id == cluster_id).then_some(object)
         }
         JournalEntry::Deletion(object) => {
-            (object, made_us(object).is_none_or(|made_us| made_us >= restored_us))
+            is_inherited_or_own(object, cluster_id, succession).then_some(object)
         }
-        JournalEntry::Sweep => return None,
-    };
-    (is_decided && object.cluster_id == cluster_id).then_some(object)
+        JournalEntry::Sweep => None,
+    }
+}
+
+/// An object from before a restore is that of the origin, even if that had the same cluster id.
+fn is_inherited_or_own(object: &ArchiveObject, cluster_id: &str, succession: &Succession) -> bool {
+    (object.cluster_id == cluster_id || succession.has_replaced(&object.cluster_id))
+        && made_us(object).is_none_or(|made_us| made_us >= succession.branched_us)
 }
 
 fn made_us(object: &ArchiveObject) -> Option<u64> {

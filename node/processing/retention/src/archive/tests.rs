@@ -95,7 +95,13 @@ fn sweep_skips_other_stores_and_epochs() {
         (Deletion(ArchiveObject { id: made_at(1), ..object("own", 2) }), 11, true),
     ] {
         let indexed = Indexed { version: 0, epoch_us, entry };
-        assert_eq!(sweep::own_object(&indexed, "own", 2, 10).is_some(), is_swept, "{indexed:?}");
+        let succession =
+            reckon_engine::engine::Succession { branched_us: 10, ..Default::default() };
+        assert_eq!(
+            sweep::own_object(&indexed, "own", 2, 10, &succession).is_some(),
+            is_swept,
+            "{indexed:?}"
+        );
     }
 }
 

@@ -234,7 +234,9 @@ impl Keeper {
         progress.has_applied_rules = true;
         // A store may have been restored for the events that its metadata hides, and a removal would end an import.
         let reader = self.member.reader();
-        if (!retention.is_empty() || reader.restored_us() == 0) && !reader.accepts_preserved() {
+        if (!retention.is_empty() || reader.succession().branched_us == 0)
+            && !reader.accepts_preserved()
+        {
             let streams = Streams::WithMetadata { now_us };
             let job = Arc::new(Job { streams, ..retention.job_at(now_us, recent) });
             let postponed = self.apply(&mut scavenger, &job, &retention, progress).await?;
@@ -307,7 +309,7 @@ impl Keeper {
         let (reader, mut jobs, mut suspended) = (self.member.reader(), Vec::new(), Vec::new());
         for (name, link) in reader.links().iter() {
             let Some(job) = link_job_at(now_us, name, link, of_rules) else { continue };
-            if retention.suspends(link, reader.restored_us()) {
+            if retention.suspends(link, reader.succession().branched_us) {
                 suspended.push(name.to_owned());
             } else {
                 jobs.push(job);

@@ -7,11 +7,9 @@
 //!
 //! The ids alone select a position, and show whether an increment is missing.
 
-mod chain;
 mod format;
 mod writer;
 
-pub use chain::Chain;
 pub(crate) use format::{Files, Head, Opened};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::path::Path;
@@ -22,6 +20,7 @@ use crate::error::BackupError;
 use crate::job::Job;
 use crate::manifest::{is_id, is_increment, state_of};
 use crate::owner::Lineage;
+use crate::plan::chain::Chain;
 use crate::repository::Folder;
 
 const INCREMENTS: &str = "increments";
@@ -48,7 +47,7 @@ pub struct Listed {
 
 impl Listed {
     /// `None`: the object is no increment.
-    fn parse(id: String, bytes: u64) -> Option<Self> {
+    pub(crate) fn parse(id: String, bytes: u64) -> Option<Self> {
         let (lineage, seal) = state_of(&id).filter(|_| is_id(&id) && is_increment(&id))?;
         let mut numbers = id.rsplit('-').skip(1).map_while(|number| number.parse().ok());
         let (last_event_us, position, first_seal) =
@@ -86,11 +85,8 @@ impl Folder {
         Ok(listed)
     }
 
-    /// The lineage and the seal of the newest backup or increment.
-    pub async fn newest_state(&self) -> Result<Option<(Lineage, u64)>, BackupError> {
-        let backups = self.ids().await?.iter().filter_map(|id| state_of(id)).max();
-        let last = self.first_filled(self.groups().await?.into_iter().rev()).await?.pop();
-        Ok(backups.max(last.map(|it| (it.lineage, it.seal))))
+    pub(crate) async fn newest_increment(&self) -> Result<Option<Listed>, BackupError> {
+        Ok(self.first_filled(self.groups().await?.into_iter().rev()).await?.pop())
     }
 
     /// The increments of a seal, and the next ones up to the end of their group. `id_prefix`: that of the seal.

@@ -8,6 +8,7 @@
 //! A store writes its own keys only to the table of its lineage. In all other tables it only erases and rewraps keys.
 
 mod check;
+mod growing;
 mod older;
 mod pages;
 mod single;
@@ -19,6 +20,7 @@ use std::collections::BTreeSet;
 
 pub(crate) use check::{check_keys, restore_keys};
 use futures::{StreamExt as _, stream};
+pub(crate) use growing::GrowingPages;
 use reckon_base::limits;
 use reckon_engine::encryption::{Keyring, MasterKeyId};
 use reckon_engine::engine::StateReader;

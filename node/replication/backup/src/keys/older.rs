@@ -81,22 +81,33 @@ impl Folder {
         &self,
         backups: &[&Manifest],
     ) -> Result<(), BackupError> {
-        const ALL: (u64, u64, u64) = (u64::MAX, 0, 0);
         let used: BTreeSet<_> =
             backups.iter().filter(|it| it.needs_keys).map(|it| it.key_pages()).collect();
         let Some(&Some(newest)) = used.last() else { return Ok(()) };
         if !used.contains(&None) {
-            self.single_table().delete_below(ALL).await?;
+            self.single_table().delete_all().await?;
         }
         for lineage in self.list_lineages().await? {
             // The increments after a backup without keys may have some.
             if lineage < newest && backups.iter().all(|backup| backup.lineage() != lineage) {
-                for page in self.list_pages(lineage).await?.into_keys() {
-                    self.page(lineage, page).delete_below(ALL).await?;
-                }
+                self.delete_pages(lineage).await?;
             }
         }
         Ok(())
+    }
+
+    pub(crate) async fn delete_all_keys(&self) -> Result<(), BackupError> {
+        for lineage in self.list_lineages().await? {
+            self.delete_pages(lineage).await?;
+        }
+        self.single_table().delete_all().await
+    }
+
+    async fn delete_pages(&self, lineage: crate::Lineage) -> Result<(), BackupError> {
+        let pages = self.list_pages(lineage).await?.into_keys();
+        update_all(pages.map(|page| async move { self.page(lineage, page).delete_all().await }))
+            .await
+            .map(drop)
     }
 }
 

@@ -8,7 +8,7 @@ use reckon_base::limits;
 use reckon_engine::engine::keys::KeyTable;
 use tokio::time::{Instant, sleep};
 
-use super::versions::{Version, Versions, parse_name};
+use super::versions::{FoundTable, Version, Versions, parse_name};
 use super::{KeySource, update_all};
 use crate::digest;
 use crate::error::BackupError;
@@ -18,15 +18,23 @@ use crate::repository::Folder;
 
 const PAGES: &str = "key-pages";
 
+/// The version of a page that has the keys of the store.
+#[derive(Debug)]
+pub(super) struct OwnPage {
+    pub version: Version,
+    pub table: KeyTable,
+    /// Whether it was just written.
+    is_new: bool,
+}
+
 impl Folder {
-    /// Writes each page from `first` on that differs from the store. Afterwards these have every live key of the store.
+    /// Writes each page that differs from the store. Afterwards the table has every live key of the store.
     pub(crate) async fn write_pages(
         &self,
         source: &KeySource,
-        first: u64,
         job: &Job,
     ) -> Result<(), BackupError> {
-        let writing = stream::iter(first..source.reader.keys().pages()).map(|page| async move {
+        let writing = stream::iter(0..source.reader.keys().pages()).map(|page| async move {
             job.check()?;
             self.write_page(source, page).await
         });
@@ -60,16 +68,30 @@ impl Folder {
         update_all(due.into_keys().map(|page| self.write_page(source, page))).await.map(drop)
     }
 
-    async fn write_page(&self, source: &KeySource, page: u64) -> Result<(), BackupError> {
+    pub(super) async fn write_page(
+        &self,
+        source: &KeySource,
+        page: u64,
+    ) -> Result<(), BackupError> {
         let versions = self.page(source.lineage, page);
-        let newest = versions.newest().await?;
+        let own = self.put_page(source, page, versions.newest().await?).await?;
+        self.confirm_page(&versions, &own).await
+    }
+
+    /// Writes the page of the store, unless the newest version has the same keys.
+    pub(super) async fn put_page(
+        &self,
+        source: &KeySource,
+        page: u64,
+        newest: Option<FoundTable>,
+    ) -> Result<OwnPage, BackupError> {
         let own = self
             .page_since(source, page, newest.as_ref().map_or(0, |(version, _)| version.1))
             .await?;
         let mut version = (source.lineage.epoch, own.revision(), fingerprint(&own));
         match newest {
             Some((found, Ok(table))) if table.keys == own.keys => {
-                return versions.delete_below(found).await;
+                return Ok(OwnPage { version: found, table, is_new: false });
             }
             Some((found, Ok(table))) if found.1 >= own.revision() || !own.continues(&table) => {
                 return Err(self.other_history("keys"));
@@ -80,8 +102,21 @@ impl Folder {
             }
             _ => {}
         }
-        let (written, table) = versions.write(version, &own).await?;
-        if !table.continues(&own) {
+        self.put(&self.page(source.lineage, page).path_of(version), own.encode().into()).await?;
+        Ok(OwnPage { version, table: own, is_new: true })
+    }
+
+    /// Reads a new page back, and deletes its earlier versions.
+    pub(super) async fn confirm_page(
+        &self,
+        versions: &Versions<'_>,
+        own: &OwnPage,
+    ) -> Result<(), BackupError> {
+        if !own.is_new {
+            return versions.delete_below(own.version).await;
+        }
+        let (written, table) = versions.read_back(own.version).await?;
+        if !table.continues(&own.table) {
             return Err(self.other_history("keys"));
         }
         versions.delete_below(written).await

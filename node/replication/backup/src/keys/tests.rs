@@ -81,7 +81,7 @@ async fn back_up(folder: &Folder, source: &KeySource) -> Result<(), BackupError>
         return folder.write_single_table(source).await.map(drop);
     }
     folder
-        .write_pages(source, 0, &Job::new(CancellationToken::new(), watch::Sender::default(), 0))
+        .write_pages(source, &Job::new(CancellationToken::new(), watch::Sender::default(), 0))
         .await
 }
 
@@ -225,4 +225,30 @@ async fn only_the_successor_owns_the_archives() {
     for (own, lost) in [(Some(original), true), (None, true), (Some(successor), false)] {
         assert_eq!(folder.has_lost_archives(own).await.unwrap(), lost, "{own:?}");
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn growing_page_keeps_erasures_and_other_histories() {
+    let (folder, job) = (folder(), Job::unobserved());
+    let changes = [Create(1, 1), Create(2, 2), Create(3, 3), Erase(1)];
+    let examine = async |changes: &[Change], saved| {
+        let mut pages = GrowingPages::new(folder.clone(), store(PAGED, 1, changes));
+        pages.examine(saved).await.unwrap();
+        pages
+    };
+    for count in 1..=2 {
+        let mut pages = examine(&changes[..count as usize], count - 1).await;
+        pages.write(count - 1..count, &job).await.unwrap();
+        pages.confirm().await.unwrap();
+    }
+    assert_eq!(erased(&first_table(&folder, PAGED, 1)).await, [false, false]);
+
+    let mut other = examine(&[Create(7, 7), Create(8, 8), Create(9, 9)], 2).await;
+    assert!(matches!(other.write(2..3, &job).await, Err(BackupError::OtherHistory { .. })));
+
+    let mut late = examine(&changes[..3], 2).await;
+    folder.update_keys(&store(PAGED, 1, &changes), None).await.unwrap();
+    late.write(2..3, &job).await.unwrap();
+    late.confirm().await.unwrap();
+    assert_eq!(erased(&first_table(&folder, PAGED, 1)).await, [true, false, false]);
 }

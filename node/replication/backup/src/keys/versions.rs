@@ -17,6 +17,9 @@ const READ_ATTEMPTS: usize = 3;
 /// Epoch, revision, and a number that orders versions with the same revision.
 pub(super) type Version = (u64, u64, u64);
 
+/// A version as it was read.
+pub(super) type FoundTable = (Version, Result<KeyTable, KeyTableError>);
+
 /// The versions of a table.
 #[derive(Debug)]
 pub(super) struct Versions<'a> {
@@ -26,9 +29,7 @@ pub(super) struct Versions<'a> {
 
 impl Versions<'_> {
     /// The version with the highest name.
-    pub async fn newest(
-        &self,
-    ) -> Result<Option<(Version, Result<KeyTable, KeyTableError>)>, BackupError> {
+    pub async fn newest(&self) -> Result<Option<FoundTable>, BackupError> {
         let mut listed = false;
         for _ in 0..READ_ATTEMPTS {
             let Some(version) = self.list().await?.pop_last() else { continue };
@@ -57,6 +58,11 @@ impl Versions<'_> {
         table: &KeyTable,
     ) -> Result<(Version, KeyTable), BackupError> {
         self.folder.put(&self.path_of(own), table.encode().into()).await?;
+        self.read_back(own).await
+    }
+
+    /// The newest version, after `own` was written.
+    pub async fn read_back(&self, own: Version) -> Result<(Version, KeyTable), BackupError> {
         let (version, table) = self.require().await?;
         if version < own {
             return Err(failed("the repository does not list the new table"));
@@ -70,6 +76,10 @@ impl Versions<'_> {
             self.delete(&self.path_of(version)).await?;
         }
         Ok(())
+    }
+
+    pub async fn delete_all(&self) -> Result<(), BackupError> {
+        self.delete_below((u64::MAX, 0, 0)).await
     }
 
     async fn delete(&self, path: &Path) -> Result<(), BackupError> {

@@ -162,8 +162,15 @@ fn membership_consensus(views: &Views<'_>, observer: &Observer) -> Verdict {
     if !closed.is_empty() {
         findings.degraded(format!("not open to clients yet: {}", name_members(&closed)));
     }
-    if views.answered.iter().any(|view| view.replaced) {
-        findings.degraded("a standby has replaced it, so it is closed".to_owned());
+    if let Some(successor) =
+        views.answered.iter().filter(|it| it.replaced).map(|it| &it.successor).max()
+    {
+        let pointer = if successor.is_empty() {
+            String::new()
+        } else {
+            format!(": use the store {successor}")
+        };
+        findings.degraded(format!("a standby has replaced it, so it is closed{pointer}"));
     }
     let known = views.memberships();
     for (index, one) in known.iter().enumerate() {

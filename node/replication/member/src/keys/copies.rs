@@ -119,7 +119,7 @@ struct WrittenTable {
     is_versioned: bool,
 }
 
-/// `None`: the location has no folder of this store.
+/// `None`: the location has no folder of this store, or its successor has deleted the backups there.
 async fn write_table(
     node: &Node,
     member: &Member,
@@ -137,6 +137,9 @@ async fn write_table(
     let write = move || async move {
         let folder = own_node.open_location(&url)?.folder(&identity.cluster_id);
         let Some(generation) = folder.generation_for(own).await? else { return Ok(None) };
+        if folder.is_tidied().await {
+            return Ok(None);
+        }
         let lineage = Lineage { generation, epoch: identity.epoch };
         let done = last.filter(|last| last.0 == lineage).map(|last| last.1);
         let needed = folder.update_keys(&KeySource { reader, keyring, lineage }, done).await?;

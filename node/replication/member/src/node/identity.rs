@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use reckon_engine::engine::{with_restore_time, with_retention_of};
+use reckon_engine::engine::{with_restore_time, with_retention_of, with_succession_of};
 use reckon_engine::storage::{Checkpoint, FORMAT_VERSION, Identity, Origin, Store};
 use reckon_raft::{Member, PeerNode, new_epoch, restored};
 
@@ -21,8 +21,16 @@ pub struct Restored {
     pub origin: Origin,
     /// Whether the new store is open to clients at once.
     pub activated: bool,
-    /// Whether the backup is the point of this node as a standby. The new store then continues its source.
-    pub is_promotion: bool,
+    pub kind: Founding,
+}
+
+/// How a new store relates to the one that was backed up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Founding {
+    /// That store may continue beside it.
+    Restore,
+    /// It replaces that store, whose standby this node was.
+    Promotion { is_lossless: bool },
 }
 
 impl Node {
@@ -101,7 +109,7 @@ impl Node {
         if let Some(member) = self.member() {
             return Err(NodeError::already_initialised(member.identity()));
         }
-        if !backup.is_promotion {
+        if backup.kind == Founding::Restore {
             self.check_no_standby()?;
         }
         let identity = Identity {
@@ -110,16 +118,19 @@ impl Node {
             epoch: new_epoch::next_epoch(backup.epoch),
             format_version: FORMAT_VERSION,
         };
-        let Restored { checkpoint: backed_up, origin, activated, is_promotion, .. } = backup;
+        let Restored { checkpoint: backed_up, origin, activated, kind, .. } = backup;
         let node = PeerNode { read_replica: false, ..self.peer_node() };
         let mut checkpoint = restored::checkpoint(&backed_up, FIRST_NODE_ID, node, activated)
             .map_err(NodeError::failed(BECOME_MEMBER))?;
-        if is_promotion {
+        let now_us = (self.environment().clock)();
+        if let Founding::Promotion { is_lossless } = kind {
+            let loss_us = (!is_lossless).then_some(now_us);
             checkpoint.state = with_retention_of(&checkpoint.state, &backed_up.state)
+                .and_then(|it| {
+                    with_succession_of(&it, &backed_up.state, &origin.cluster_id, loss_us)
+                })
                 .map_err(NodeError::failed(BECOME_MEMBER))?;
         }
-        // The backup lacks later revocations, so the store refuses capability tokens from before this time.
-        let now_us = (self.environment().clock)();
         checkpoint.state = with_restore_time(&checkpoint.state, now_us)
             .map_err(NodeError::failed(BECOME_MEMBER))?;
         self.assign_and_start(identity, move |store, identity| {

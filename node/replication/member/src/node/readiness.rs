@@ -24,16 +24,27 @@ impl Node {
     /// Whether the state from before the restart is applied again; otherwise the reason why not. From then on the node
     /// serves clients, including stale reads while it catches up with the store.
     pub fn recovered(&self) -> Result<(), String> {
-        if !self.shared.recovered.load(Ordering::SeqCst) {
-            if let Some(abstaining) = self.member().and_then(|it| it.abstention().current()) {
-                return Err(format!("the node cannot serve: {abstaining}"));
-            }
-            Err("the node has restarted, and is replaying its log or waiting for a leader to confirm it".to_owned())
-        } else if self.was_paused() || self.shared.may_be_replaced.load(Ordering::SeqCst) {
-            Err("the node is checking whether a standby has replaced its store".to_owned())
-        } else {
-            Ok(())
+        self.replayed()?;
+        if self.was_paused() || self.shared.may_be_replaced.load(Ordering::SeqCst) {
+            return Err(self.successor().map_or_else(
+                || "the node is checking whether a standby has replaced its store".to_owned(),
+                |successor| {
+                    format!("the store {successor} replaces this one, which is about to close")
+                },
+            ));
         }
+        Ok(())
+    }
+
+    /// Like [`Self::recovered`], but the store may be replaced. Such a store still uploads its state.
+    pub fn replayed(&self) -> Result<(), String> {
+        if self.shared.recovered.load(Ordering::SeqCst) {
+            return Ok(());
+        }
+        if let Some(abstaining) = self.member().and_then(|it| it.abstention().current()) {
+            return Err(format!("the node cannot serve: {abstaining}"));
+        }
+        Err("the node has restarted, and is replaying its log or waiting for a leader to confirm it".to_owned())
     }
 
     /// Whether the node has joined, has caught up with the store since it started, and is not stopping; otherwise the

@@ -45,6 +45,7 @@ impl Node {
             backups: self.shared.backups.borrow().clone(),
             standby: self.standby_status(),
             replaced: self.is_replaced(),
+            successor: self.successor().filter(|_| self.is_replaced()).unwrap_or_default(),
             ..v1::StatusResponse::default()
         };
         if let Some(member) = self.member() {

@@ -14,6 +14,8 @@ pub(super) struct PromotionJudge {
     phase: Phase,
     /// The time without progress after which a loss is offered.
     quiet_time: Duration,
+    /// The time that a source needs to find an approved promotion, and to close.
+    closing_time: Duration,
     /// The time of the last progress, since the request.
     advanced_at: Duration,
     point_id: String,
@@ -71,21 +73,42 @@ pub(super) enum Announcement {
 enum Phase {
     /// The location is not known to have the promotion.
     CatchingUp,
-    /// The location has it, so the source closes and uploads its last state.
+    /// The location has it, so the source closes if it can upload its last state.
     AwaitingLastIncrement { generation: u64 },
+    /// The loss is approved, but the location has not accepted that yet. The standby repeats it until this time.
+    RepeatingApproval { generation: u64, until: Duration },
+    /// The location has it with an approved loss, so the source closes in any case. It may serve until this time.
+    ClosingSource { generation: u64, until: Duration },
+}
+
+impl Phase {
+    const fn generation(self) -> Option<u64> {
+        match self {
+            Self::CatchingUp => None,
+            Self::AwaitingLastIncrement { generation }
+            | Self::RepeatingApproval { generation, .. }
+            | Self::ClosingSource { generation, .. } => Some(generation),
+        }
+    }
 }
 
 impl Observation<'_> {
     pub fn is_approved(&self) -> bool {
         self.approved_nonce == self.loss_nonce
     }
+
+    /// Whether an announcement in this generation may lead to the founding, so that the source must not serve again.
+    pub fn is_final_in(&self, generation: u64) -> bool {
+        self.is_approved() || self.closed_generation == Some(generation)
+    }
 }
 
 impl PromotionJudge {
-    pub const fn new(quiet_time: Duration) -> Self {
+    pub const fn new(quiet_time: Duration, closing_time: Duration) -> Self {
         Self {
             phase: Phase::CatchingUp,
             quiet_time,
+            closing_time,
             advanced_at: Duration::ZERO,
             point_id: String::new(),
             fetched_bytes: None,
@@ -99,8 +122,12 @@ impl PromotionJudge {
             Phase::CatchingUp => {
                 seen.is_approved() || (seen.is_current && seen.fetched_bytes.is_some())
             }
-            Phase::AwaitingLastIncrement { .. } => {
-                self.has_last_state(seen) || (seen.is_approved() && self.is_quiet(seen))
+            Phase::AwaitingLastIncrement { .. } | Phase::RepeatingApproval { .. } => {
+                self.has_last_state(seen) || seen.is_approved()
+            }
+            Phase::ClosingSource { until, .. } => {
+                self.has_last_state(seen)
+                    || (seen.is_approved() && self.is_quiet(seen) && seen.elapsed >= until)
             }
         };
         if is_due {
@@ -116,18 +143,35 @@ impl PromotionJudge {
     pub fn conclude(&mut self, seen: &Observation<'_>, announcement: Announcement) -> Action {
         let has_waited = match announcement {
             Announcement::Written { generation } => {
-                let phase = Phase::AwaitingLastIncrement { generation };
-                if self.phase != phase {
-                    self.phase = phase;
+                if self.phase.generation() != Some(generation) {
+                    self.phase = Phase::AwaitingLastIncrement { generation };
                     self.advanced_at = seen.elapsed;
                 }
                 if self.has_last_state(seen) {
                     return Action::Found { is_lossless: true };
                 }
+                if seen.is_approved() && !matches!(self.phase, Phase::ClosingSource { .. }) {
+                    self.phase = Phase::ClosingSource {
+                        generation,
+                        until: seen.elapsed + self.closing_time,
+                    };
+                    return Action::Wait;
+                }
                 self.is_quiet(seen)
             }
             Announcement::Postponed => {
-                self.phase = Phase::CatchingUp;
+                match self.phase {
+                    // A source that cannot upload serves until the location has the approval.
+                    Phase::AwaitingLastIncrement { generation } if seen.is_approved() => {
+                        let until = seen.elapsed + self.quiet_time;
+                        self.phase = Phase::RepeatingApproval { generation, until };
+                        return Action::Wait;
+                    }
+                    Phase::RepeatingApproval { until, .. } if seen.elapsed < until => {
+                        return Action::Wait;
+                    }
+                    _ => self.phase = Phase::CatchingUp,
+                }
                 // An approval follows an offer. If that request has lapsed, one more poll for new points suffices.
                 self.is_quiet(seen) || (seen.is_approved() && seen.has_polled)
             }
@@ -160,7 +204,6 @@ impl PromotionJudge {
     }
 
     fn has_last_state(&self, seen: &Observation<'_>) -> bool {
-        seen.closed_generation
-            .is_some_and(|generation| self.phase == Phase::AwaitingLastIncrement { generation })
+        seen.closed_generation.is_some_and(|generation| self.phase.generation() == Some(generation))
     }
 }

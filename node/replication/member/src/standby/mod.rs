@@ -37,6 +37,8 @@ pub(crate) struct LocalStandby {
     working: Arc<tokio::sync::Mutex<()>>,
     report: Mutex<Report>,
     progress: watch::Sender<Progress>,
+    /// On a source: the id of the store in the promotion that its last poll has found.
+    successor: Mutex<Option<String>>,
 }
 
 /// A standby that does not follow until this is dropped.

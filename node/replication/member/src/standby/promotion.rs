@@ -1,6 +1,6 @@
 //! Executes a requested promotion: observes the standby for the [`PromotionJudge`], and closes the source.
 
-use reckon_backup::{BackupError, Followed, Promotion, Repository, digest};
+use reckon_backup::{BackupError, Followed, Promotion, Repository, Stage, digest};
 use reckon_base::limits;
 use reckon_engine::engine::closed_generation;
 use reckon_engine::storage::StandbyPromotion;
@@ -18,6 +18,8 @@ const NONCE_BYTES: usize = 8;
 pub(super) struct Decision {
     pub point: Followed,
     pub is_lossless: bool,
+    /// Whether the location has the final stage of the promotion.
+    pub is_announced: bool,
     pub activates: bool,
 }
 
@@ -62,7 +64,8 @@ async fn pursue(running: &Running) -> Decision {
     // The survey of the follower may have begun a moment earlier.
     node.shared.standby.requests.send_replace(());
     let has_polled = || node.report(|it| it.checked_at >= Some(asked_at));
-    let mut judge = PromotionJudge::new(node.options().promotion_quiet_time);
+    let mut judge =
+        PromotionJudge::new(node.options().promotion_quiet_time, limits::PROMOTION_CLOSING_TIME);
     let mut pause = interval;
     loop {
         let _ = timeout(pause, requests.changed()).await;
@@ -85,8 +88,10 @@ async fn pursue(running: &Running) -> Decision {
             has_polled: has_polled(),
         };
         let mut action = judge.step(&seen);
+        let mut is_announced = false;
         if let Action::Announce { is_first } = action {
-            let result = close_source(running, &point, seen.is_approved(), is_first).await;
+            let result = close_source(running, &point, &seen, is_first).await;
+            is_announced = result.is_ok();
             let error = result.as_ref().err().map(ToString::to_string);
             node.report(|it| {
                 note_error(&mut it.promotion_error, error, "the source cannot be closed");
@@ -109,7 +114,7 @@ async fn pursue(running: &Running) -> Decision {
         let has_loss = matches!(action, Action::OfferLoss | Action::Found { is_lossless: false });
         node.report(|report| report.loss_nonce = has_loss.then_some(nonce));
         if let Action::Found { is_lossless } = action {
-            return Decision { point, is_lossless, activates: request.activates };
+            return Decision { point, is_lossless, is_announced, activates: request.activates };
         }
     }
 }
@@ -118,17 +123,17 @@ async fn pursue(running: &Running) -> Decision {
 async fn close_source(
     running: &Running,
     point: &Followed,
-    is_approved: bool,
+    seen: &Observation<'_>,
     checks_keys: bool,
 ) -> Result<u64, BackupError> {
     let Running { node, repository, follower } = running;
-    if !is_approved {
+    if !seen.is_approved() {
         within_timeout(follower.check_source()).await?;
     }
     if checks_keys {
         follower.check_keys(&node.environment().keyring, &running.job()).await?;
     }
-    announce(node, repository, point.manifest.generation).await
+    announce(node, repository, Some(point), |generation| seen.is_final_in(generation)).await
 }
 
 /// Whether a loss may be approved although the source was not closed. The location may be lost together with the
@@ -150,8 +155,8 @@ pub(super) async fn announce_late(node: &Node) {
     {
         let own = node.clone();
         let opening = node.environment().offload.run(move || own.open_location(&standby.url));
-        let generation = Followed::of(node.store()).map_or(0, |it| it.manifest.generation);
-        let announcing = async { announce(node, &opening.await?, generation).await };
+        let point = Followed::of(node.store());
+        let announcing = async { announce(node, &opening.await?, point.as_ref(), |_| true).await };
         let Err(error) = announcing.await else {
             return tracing::info!("the location has the promotion, so the source closes");
         };
@@ -171,6 +176,8 @@ pub(super) fn own_promotion(node: &Node) -> Option<Promotion> {
         cluster_id,
         volume_id: node.volume_id(),
         node_name: node.options().name.clone(),
+        stage: Stage::Planned,
+        position: None,
     })
 }
 
@@ -178,9 +185,15 @@ fn request(node: &Node) -> Option<StandbyPromotion> {
     node.store().standby()?.promotion
 }
 
-/// Writes the file that closes the source, and returns its generation. `known`: that of the point.
-async fn announce(node: &Node, repository: &Repository, known: u64) -> Result<u64, BackupError> {
-    let (standby, own) =
+/// Writes the file that closes the source, and returns its generation. `is_final_in`: see
+/// [`Observation::is_final_in`].
+async fn announce(
+    node: &Node,
+    repository: &Repository,
+    point: Option<&Followed>,
+    is_final_in: impl FnOnce(u64) -> bool,
+) -> Result<u64, BackupError> {
+    let (standby, mut own) =
         node.store().standby().zip(own_promotion(node)).ok_or(BackupError::Cancelled)?;
     let folder = repository.folder(&standby.from_cluster_id);
     let writing = async {
@@ -192,8 +205,14 @@ async fn announce(node: &Node, repository: &Repository, known: u64) -> Result<u6
                 let what = "another node was promoted, and the folder of the source is deleted";
                 return Err(BackupError::NotFound(what.to_owned()));
             }
-            found => found.unwrap_or(known),
+            found => found.or(point.map(|it| it.manifest.generation)).unwrap_or(0),
         };
+        if is_final_in(generation) {
+            own.stage = Stage::Final;
+            own.position = point
+                .filter(|it| it.manifest.generation == generation)
+                .map(|it| it.manifest.position);
+        }
         let replaces_own = standby.promotion.is_some_and(|it| it.is_only_founder);
         folder.announce(generation, &own, replaces_own).await.map(|()| generation)
     };

@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use reckon_backup::{BackupError, Follower, Job, Repository, run_on_own_thread};
 use reckon_base::limits;
-use reckon_engine::storage::{Origin, Standby};
+use reckon_engine::engine::{FeatureLevel, StateSummary};
+use reckon_engine::storage::{Checkpoint, Origin, Standby};
 use reckon_raft::member::StandbyUpkeep;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::{Report, following, promotion};
-use crate::node::{Node, Restored};
+use crate::node::{Founding, Node, Restored};
 
 /// The parts of a standby, on the thread of its job.
 #[derive(Debug)]
@@ -71,14 +72,20 @@ async fn follow_and_found(node: &Node, standby: Standby) -> Result<(), String> {
         };
         upkeep.stop().await;
         let Some(decision) = decided else { return Ok(None) };
-        stop.run_until_cancelled(running.complete(decision)).await.transpose()
+        let restored = stop.run_until_cancelled(running.complete(&decision)).await.transpose()?;
+        Ok(restored.map(|restored| (restored, decision)))
     });
-    let Some((restored, is_lossless)) = restored.await.map_err(|it| it.to_string())? else {
+    let Some((restored, decision)) = restored.await.map_err(|it| it.to_string())? else {
         return Ok(());
     };
+    let promotion::Decision { is_lossless, is_announced, .. } = decision;
     let position = restored.origin.position;
     let founding = async {
-        node.change_promotion(move |it| it.is_lossless = is_lossless).await?;
+        node.change_promotion(move |it| {
+            it.is_lossless = is_lossless;
+            it.is_announced = is_announced;
+        })
+        .await?;
         node.found_restored(&cluster_id, &node.volume_id(), restored).await
     };
     founding.await.map_err(|error| error.to_string())?;
@@ -103,29 +110,38 @@ impl Running {
         }
     }
 
-    async fn complete(
-        &self,
-        decision: promotion::Decision,
-    ) -> Result<(Restored, bool), BackupError> {
-        let promotion::Decision { point, is_lossless, activates } = decision;
+    async fn complete(&self, decision: &promotion::Decision) -> Result<Restored, BackupError> {
+        let promotion::Decision { ref point, is_lossless, activates, .. } = *decision;
         let keyring = &self.node.environment().keyring;
-        let checkpoint = self.follower.complete(&point, keyring, &self.job()).await?;
-        let manifest = point.manifest;
+        let checkpoint = self.follower.complete(point, keyring, &self.job()).await?;
+        let manifest = &point.manifest;
         let origin = Origin {
-            cluster_id: manifest.cluster_id,
-            backup_id: point.id,
+            cluster_id: manifest.cluster_id.clone(),
+            backup_id: point.id.clone(),
             position: manifest.position,
             last_event_us: manifest.last_event_us,
-            notices: Vec::new(),
+            notices: Vec::from_iter(self.notice_of_tokens(&checkpoint, is_lossless)),
+            first_group: bytes::Bytes::new(),
         };
-        let restored = Restored {
+        Ok(Restored {
             checkpoint,
             epoch: manifest.epoch,
             origin,
             activated: activates,
-            is_promotion: true,
+            kind: Founding::Promotion { is_lossless },
+        })
+    }
+
+    fn notice_of_tokens(&self, checkpoint: &Checkpoint, is_lossless: bool) -> Option<String> {
+        self.node.security().current()?;
+        let consequence = if !is_lossless {
+            "create new ones, and repeat the last revocations"
+        } else if StateSummary::of(&checkpoint.state).ok()?.level < FeatureLevel::SUCCESSION {
+            "create new ones; only a source with feature level 9 passes them on"
+        } else {
+            return None;
         };
-        Ok((restored, is_lossless))
+        Some(format!("capability tokens from before the promotion are refused: {consequence}"))
     }
 }
 

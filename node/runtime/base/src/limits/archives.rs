@@ -12,6 +12,8 @@ pub const ARCHIVE_FRAME_BYTES_MAX: u64 = 2 * ARCHIVE_BATCH_BYTES as u64;
 pub const ARCHIVE_READS_MAX: usize = 4;
 /// Entries of the index or of the journal that are listed, deleted or swept at once.
 pub const ARCHIVES_PAGE_MAX: usize = 500;
+/// Deleted objects that a node remembers. The sweep may be several pages behind a deletion.
+pub const DELETED_OBJECTS_REMEMBERED: usize = 16 * ARCHIVES_PAGE_MAX;
 /// Objects that cannot be read or deleted, after which a sweep ends. The next one begins behind them.
 pub const SWEEP_FAILURES_MAX: usize = 8;
 /// Archived ranges in the description of a stream.

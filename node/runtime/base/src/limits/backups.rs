@@ -92,6 +92,15 @@ pub const PROMOTION_FIRST_LOOK_TIMEOUT: Duration = Duration::from_secs(3);
 pub const PROMOTION_WRITE_TIMEOUT: Duration = Duration::from_secs(12);
 /// Time for which a promotion by hand lasts without a further call, until the source is told to close.
 pub const PROMOTION_REQUEST_LIFETIME: Duration = Duration::from_secs(3);
+/// Time between the announcement of an approved loss and the founding. A source that still serves closes meanwhile.
+pub const PROMOTION_CLOSING_TIME: Duration =
+    PROMOTION_LOOK_INTERVAL_MAX.saturating_add(Duration::from_secs(1));
+/// Time for which a starting node refuses clients, while its leader tests the uploads for a planned switch.
+pub const PROMOTION_REHEARSAL_WAIT: Duration = Duration::from_secs(10);
+/// An increment with more seals counts as a gap between the points: a minute at the default interval.
+pub const INCREMENT_GAP_SEALS: u64 = 12;
+/// The number of such gaps that a list has for each backup.
+pub const LISTED_GAPS_MAX: usize = 100;
 /// Time without a new point after which a promotion offers to continue with a loss.
 pub const PROMOTION_QUIET_TIME: Duration = Duration::from_secs(15);
 

@@ -20,9 +20,9 @@ use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tonic::Status;
 
-use super::BackupsService;
 use super::lag::Lag;
 use super::location::register_location;
+use super::{BackupsService, revocations};
 
 /// A checkpoint with its files, which stay on the volume while it exists.
 type Queued = (Arc<Checkpoint>, Arc<Sealed>);
@@ -201,6 +201,7 @@ impl Continuous {
         let (began, clock) = (Instant::now(), &self.service.node.environment().clock);
         // `None` until this member has compared the newest point with its own history.
         let mut written_at: Option<Instant> = None;
+        let mut revoked = uploader.folder().revocations_version(uploader.lineage()).await?;
         let mut queued = pin!(stream::poll_fn(|context| queued.poll_recv(context)).peekable());
         while began.elapsed() < limits::INCREMENT_CHAIN_CHECK_INTERVAL {
             let next = timeout(limits::INCREMENT_OWNER_CHECK_INTERVAL, queued.next()).await;
@@ -241,6 +242,11 @@ impl Continuous {
                 return Ok(End::OtherHistory);
             }
             digests.pop();
+            if written_at.is_none() {
+                uploader.repair_keys().await?;
+            }
+            let target = (uploader.folder(), uploader.lineage());
+            revoked = revocations::save(&self.member.reader(), target, revoked, clock()).await?;
             if !digests.is_empty() {
                 let bytes = uploader.add((&checkpoint, &sealed), &digests, clock(), job).await?;
                 self.service.metrics.backups().count_increment(bytes);

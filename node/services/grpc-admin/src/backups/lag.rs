@@ -32,7 +32,7 @@ impl Lag {
         let mut ask_at = Instant::now();
         loop {
             sleep(limits::INCREMENT_LOOK_INTERVAL).await;
-            let member = self.node.member().filter(|_| self.node.recovered().is_ok());
+            let member = self.node.member().filter(|_| self.node.replayed().is_ok());
             let Some(member) = member.filter(|member| member.activated()) else { continue };
             if member.leads() {
                 return member;

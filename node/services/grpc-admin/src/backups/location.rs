@@ -1,7 +1,7 @@
 //! Checks that a backup location belongs to this store, and registers it with the leader, so that erasures reach it.
 
 use reckon_api::{Reason, v1};
-use reckon_backup::{Lineage, Repository};
+use reckon_backup::{Lineage, NewestPoint, Repository};
 use reckon_base::limits;
 use reckon_engine::engine::FeatureLevel;
 use reckon_engine::engine::keys::KeyCommand;
@@ -20,7 +20,7 @@ use super::{BackupsService, invalid, job_error_status};
 
 impl BackupsService {
     /// The lineage in which this store changes a location. Refuses the location of another incarnation, and one with a
-    /// backup that is newer than the store. With `claim`, a location without an owner becomes that of this store.
+    /// point that the history of this store lacks. With `claim`, a location without an owner becomes that of this store.
     pub(super) async fn own_lineage(
         &self,
         member: &Member,
@@ -39,17 +39,18 @@ impl BackupsService {
                 } else {
                     folder.generation_for(own).await?
                 };
-                let newest = folder.newest_state().await?;
-                let newer = folder.other_history("a backup that is newer than the store");
+                let newest = folder.newest_point().await?;
+                let newer = folder
+                    .other_history("a backup that is newer than the store, or has other events");
                 Ok((Lineage { generation: generation.unwrap_or_default(), epoch }, newest, newer))
             },
         );
         let (lineage, newest, newer) = examining.await?;
-        let is_newer = || newest > Some((lineage, member.engine().read().seals()));
-        if is_newer() {
+        let Some(newest) = newest else { return Ok(lineage) };
+        if lacks_point(member, lineage, &newest).await? {
             consistency::ensure(member, None, Instant::now() + limits::BACKUP_SEAL_TIMEOUT).await?;
         }
-        if !is_newer() {
+        if !lacks_point(member, lineage, &newest).await? {
             return Ok(lineage);
         }
         // Otherwise the store would be accepted once it has sealed more often than the backup.
@@ -153,6 +154,24 @@ impl BackupsService {
         self.archiver.take_over(&member, own).await.or_status()?;
         incarnation::settle(&self.node, &member, Declared::Successor).await.or_status().map(drop)
     }
+}
+
+/// Whether a point is outside the history of the store, as far as this member has applied it.
+async fn lacks_point(
+    member: &Member,
+    lineage: Lineage,
+    point: &NewestPoint,
+) -> Result<bool, Status> {
+    let is_newer = point.state > (lineage, member.engine().read().seals());
+    if is_newer || point.state.0 != lineage {
+        return Ok(is_newer);
+    }
+    let (point, store) = (point.clone(), member.reader());
+    member
+        .offload()
+        .run(move || point.contradicts(&store))
+        .await
+        .map_err(reckon_requests::wire::read_failed)
 }
 
 /// The URLs under which a location is registered.

@@ -2,7 +2,11 @@
 
 use reckon_api::{Reason, v1};
 use reckon_backup::{BackupError, Chain, Manifest, Phase};
+use reckon_base::limits;
 use tonic::Status;
+
+/// Tells clients that a retry cannot help, although it often does for the reason.
+const LASTING: (&str, &str) = ("lasting", "true");
 
 pub(super) const fn name_of(phase: Phase) -> &'static str {
     match phase {
@@ -39,6 +43,12 @@ pub(super) fn describe_backup(id: String, manifest: &Manifest) -> v1::Backup {
 
 pub(super) fn describe_chain(backup: &v1::Backup, chain: &Chain) -> Option<v1::Increments> {
     let last = chain.increments.last();
+    let gaps = chain.gaps(backup.seal).map(|(earlier, later)| v1::PointGap {
+        from_position: earlier.map_or(backup.position, |it| it.position),
+        to_position: later.position,
+        from_us: earlier.map_or(backup.last_event_us, |it| it.last_event_us),
+        to_us: later.last_event_us,
+    });
     (last.is_some() || chain.is_broken).then(|| v1::Increments {
         count: chain.increments.len() as u64,
         bytes: chain.increments.iter().map(|increment| increment.bytes).sum(),
@@ -46,6 +56,7 @@ pub(super) fn describe_chain(backup: &v1::Backup, chain: &Chain) -> Option<v1::I
         position: last.map_or(backup.position, |last| last.position),
         last_event_us: last.map_or(backup.last_event_us, |last| last.last_event_us),
         is_broken: chain.is_broken,
+        gaps: gaps.take(limits::LISTED_GAPS_MAX).collect(),
     })
 }
 
@@ -71,14 +82,18 @@ pub(super) fn job_error_status(error: &BackupError) -> Status {
             Reason::BackupForeign.status(message, [("value", owner), ("own", own)])
         }
         BackupError::OtherHistory { .. }
+        | BackupError::Tidied { .. }
         | BackupError::Promoted { .. }
         | BackupError::LostErasures { .. } => Reason::BackupForeign.plain(message),
         BackupError::Read(error) => reckon_requests::wire::read_failed(error),
-        BackupError::MasterKey(_) => Reason::KeyUnavailable.plain(message),
+        BackupError::MasterKey(_) => Reason::KeyUnavailable.status(message, [LASTING]),
         BackupError::Busy(_) => Reason::BackupBusy.plain(message),
         BackupError::OwnFile { file } => Reason::Damaged.status(message, [("file", file)]),
         BackupError::NoSpace { needed, available } => Reason::DiskFull
             .status(message, [("minimum", needed.to_string()), ("value", available.to_string())]),
+        BackupError::Repository { .. } if error.lacks_right() => {
+            Reason::BackupFailed.status(message, [LASTING])
+        }
         BackupError::Repository { .. }
         | BackupError::AwaitsBackup
         | BackupError::LockLost

@@ -9,6 +9,8 @@ pub(crate) mod location;
 mod messages;
 mod repetition;
 mod restores;
+mod revocations;
+mod tidying;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -188,7 +190,7 @@ impl BackupsService {
         told: watch::Sender<Progress>,
     ) -> Result<Created, Status> {
         let member = self.member()?;
-        self.node.recovered().map_err(|why| Reason::NotReady.plain(why))?;
+        self.node.replayed().map_err(|why| Reason::NotReady.plain(why))?;
         let begun = Instant::now();
         let created_us = (self.node.environment().clock)();
         let attempt = attempt::Attempt::begin(&self.node, created_us);
@@ -203,8 +205,10 @@ impl BackupsService {
             }
             let source = self.source(&member, lineage, thoroughness(request.verification()));
             let source = Source { created_us, ..source };
-            self.run_job(request.url, told, |repository, mut job| async move {
+            self.run_job(request.url, told, move |repository, mut job| async move {
                 let folder = repository.folder(&source.identity.cluster_id);
+                revocations::save(&source.keys.reader, (&folder, lineage), None, created_us)
+                    .await?;
                 backup::create(&folder, &source, pin, &mut job).await
             })
             .await
@@ -255,7 +259,7 @@ impl BackupsService {
             (member.map(|it| it.reader()), self.node.environment().keyring.clone());
         self.run_job(request.url, told, move |repository, mut job| async move {
             let folder = repository.folder_of(&cluster_id).await?;
-            let selection = backup::choose(&folder, &point).await?;
+            let selection = backup::choose_intact(&folder, &point).await?;
             let manifest = backup::verify(
                 &folder,
                 &selection,
@@ -311,6 +315,7 @@ impl BackupsService {
             folder.check_owner().await?;
             let mut listed = v1::ListBackupsResponse {
                 cluster_id: folder.cluster_id().to_owned(),
+                successor: folder.successor().await.unwrap_or_default(),
                 ..v1::ListBackupsResponse::default()
             };
             let mut failure = None;
@@ -398,6 +403,13 @@ impl BackupsService {
             removed_files: files,
             removed_bytes: bytes,
         })
+    }
+
+    async fn tidy(
+        &self,
+        request: Request<v1::TidyBackupsRequest>,
+    ) -> Result<v1::TidyBackupsResponse, Status> {
+        self.tidy_location(request.into_inner()).await
     }
 
     async fn take_over(

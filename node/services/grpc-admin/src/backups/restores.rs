@@ -4,7 +4,7 @@ use reckon_api::{Reason, v1};
 use reckon_backup as backup;
 use reckon_backup::{BackupError, Folder, Manifest, Point, Progress, Repository, Selection};
 use reckon_engine::storage::{Origin, Standby};
-use reckon_member::node::{NodeError, Restored};
+use reckon_member::node::{Founding, NodeError, Restored};
 use reckon_raft::Member;
 use reckon_requests::refusals::OrStatus as _;
 use tokio::sync::watch;
@@ -13,7 +13,7 @@ use v1::promote_standby_response::State;
 
 use super::messages::describe_backup;
 use super::repetition::Repetition;
-use super::{BackupsService, id_or_latest, invalid};
+use super::{BackupsService, id_or_latest, invalid, revocations};
 
 /// Longer texts are refused, because the volume records them.
 const NONCE_BYTES_MAX: usize = 64;
@@ -45,7 +45,7 @@ impl BackupsService {
                         find_source(&repository, folder.cluster_id(), &asked.cluster_id).await?;
                 }
                 let selection = backup::choose(&folder, &Point::Latest).await?;
-                backup::check_point(&folder, &selection, &keyring, &mut job).await?;
+                backup::check_fetch(&folder, &selection, &keyring, &mut job).await?;
                 Ok(folder.cluster_id().to_owned())
             },
         );
@@ -91,14 +91,16 @@ impl BackupsService {
         let v1::RestoreRequest { url, from_cluster_id, point, cluster_id, .. } = request;
         let point = point_of(point)?;
         let keyring = self.node.environment().keyring.clone();
+        let node = self.node.clone();
         self.run_job(url, watch::Sender::default(), move |repository, mut job| async move {
             let folder = if cluster_id.is_empty() {
                 repository.folder_of(&from_cluster_id).await?
             } else {
                 find_source(&repository, &from_cluster_id, &cluster_id).await?
             };
-            let selection = backup::choose(&folder, &point).await?;
+            let mut selection = select(&folder, &point).await?;
             let bytes = backup::check_fetch(&folder, &selection, &keyring, &mut job).await?;
+            revocations::inherit(&node, &folder, &mut selection).await?;
             let point = v1::Backup { bytes, ..describe_backup(selection.id, &selection.manifest) };
             Ok(v1::PlanRestoreResponse { point: Some(point), notices: selection.notices })
         })
@@ -133,28 +135,33 @@ impl BackupsService {
         self.node.check_no_standby().or_status()?;
         let (store, from) = (self.node.store().clone(), request.from_cluster_id);
         let keyring = self.node.environment().keyring.clone();
+        let node = self.node.clone();
         let new_cluster_id = request.cluster_id.clone();
         let fetched = self.run_job(request.url, told, move |repository, mut job| async move {
             let folder = find_source(&repository, &from, &new_cluster_id).await?;
-            let selection = backup::choose(&folder, &point).await?;
+            let mut selection = select(&folder, &point).await?;
             tracing::info!(
                 id = selection.id,
                 position = selection.manifest.position,
                 "restoring a backup"
             );
             let checkpoint = backup::fetch(&folder, &selection, &store, &keyring, &mut job).await?;
-            Ok((selection, checkpoint))
+            // After the files, so that it has the revocations of that time too.
+            let first_group = revocations::inherit(&node, &folder, &mut selection).await?;
+            Ok((selection, checkpoint, first_group))
         });
-        let (Selection { id: backup_id, manifest, notices, .. }, checkpoint) = fetched.await?;
+        let (Selection { id: backup_id, manifest, notices, .. }, checkpoint, first_group) =
+            fetched.await?;
         *self.fetched_for.lock() = asked;
         let Manifest { cluster_id, position, last_event_us, epoch, .. } = manifest;
-        let origin = Origin { cluster_id, backup_id, position, last_event_us, notices };
+        let origin =
+            Origin { cluster_id, backup_id, position, last_event_us, notices, first_group };
         let restored = Restored {
             checkpoint,
             epoch,
             origin,
             activated: request.activate,
-            is_promotion: false,
+            kind: Founding::Restore,
         };
         let founding = self.node.found_restored(&request.cluster_id, &request.volume_id, restored);
         let member = founding.await.or_status()?;
@@ -179,7 +186,7 @@ impl BackupsService {
     ) -> Result<v1::RestoredStore, Status> {
         let own = member.identity();
         let origin = self.node.store().origin().filter(|_| own.cluster_id == cluster_id);
-        let Origin { cluster_id, backup_id, position, last_event_us, notices } =
+        let Origin { cluster_id, backup_id, position, last_event_us, notices, .. } =
             origin.ok_or_else(|| NodeError::already_initialised(own)).or_status()?;
         let reader = member.reader();
         let uses_archives = member.offload().run(move || reader.uses_archives()).await;
@@ -195,6 +202,21 @@ impl BackupsService {
             notices,
         })
     }
+}
+
+/// Selects a point, and says if the history continues in another store.
+async fn select(folder: &Folder, point: &Point) -> Result<Selection, BackupError> {
+    let mut selection = backup::choose(folder, point).await?;
+    let Some(successor) = folder.successor().await else { return Ok(selection) };
+    let replaced = format!("the store {successor} has replaced the store {}", folder.cluster_id());
+    let state = (selection.manifest.lineage(), selection.manifest.seal);
+    if folder.newest_point().await?.is_some_and(|newest| newest.state == state) {
+        selection.notices.push(format!("{replaced}: later events are only in its backups"));
+    }
+    if selection.manifest.needs_keys {
+        selection.notices.push(format!("{replaced}: repeat the erasures that it has made"));
+    }
+    Ok(selection)
 }
 
 fn point_of(requested: Option<v1::restore_request::Point>) -> Result<Point, Status> {

@@ -37,11 +37,19 @@ impl ArchivesService {
             .delete(&member, &stream_id, before_version, deadline)
             .await
             .or_status()?;
+        let soon = Instant::now() + deadline.saturating_duration_since(Instant::now()) / 2;
+        let notices = match self.check_not_copy(&member) {
+            Ok(()) => self.archiver.delete_objects(&member, &deleted, soon).await,
+            Err(_) => vec![
+                "any objects of these archives stay: a copy of a store deletes none".to_owned(),
+            ],
+        };
         self.deleted.notify_one();
         let oldest = Selection::new(stream_id, String::new())?.find(&member, 0, deadline).await?;
         Ok(v1::DeleteArchivesResponse {
             archives: deleted.into_iter().map(wire::archive).collect(),
             has_more: oldest.is_some_and(|oldest| oldest.entry.last_version < before_version),
+            notices,
         })
     }
 

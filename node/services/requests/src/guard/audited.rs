@@ -93,6 +93,7 @@ audited! {
     VerifyBackupRequest { url: without_credentials, backup_id }
     DeleteBackupRequest { url: without_credentials, backup_id }
     PruneBackupsRequest { url: without_credentials, keep_last, keep_within_ms, dry_run, window_ms }
+    TidyBackupsRequest { url: without_credentials, cluster_id, dry_run, discard_lost_events }
     TakeOverRequest { url: without_credentials }
     RestoreRequest { url: without_credentials, from_cluster_id, point: as_text }
     FollowBackupsRequest { url: without_credentials, from_cluster_id }

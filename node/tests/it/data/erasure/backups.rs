@@ -86,7 +86,8 @@ async fn restore_needs_master_key_and_key_table() {
     drop(store);
     let empty = start_empty(2).await;
     let node = &empty.nodes[0];
-    assert!(reckon_fails(node, &["backup", "verify", "--to", &url]).contains("master key"));
+    let refused = reckon_fails(node, &["backup", "verify", "--to", &url, "--output", "json"]);
+    assert!(refused.contains("master key") && refused.contains(r#""exit_code":1"#), "{refused}");
     assert_eq!(refusal(restore(&empty, &url).await), Some(Reason::KeyUnavailable));
 
     add_master_key(node, 1);

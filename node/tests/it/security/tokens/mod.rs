@@ -4,6 +4,7 @@ mod chains;
 mod leases;
 mod oidc;
 mod revocations;
+mod successors;
 
 use reckon_api::v1::cluster_client::ClusterClient;
 use reckon_api::v1::revocation_target::Kind;

@@ -23,7 +23,7 @@ async fn check_expression(store: &SecureStore, index: usize, token: &str) -> Res
 }
 
 /// The first decision of a node that starts.
-async fn first_outcome(store: &SecureStore, index: usize, token: &str) -> Result<(), Reason> {
+pub async fn first_outcome(store: &SecureStore, index: usize, token: &str) -> Result<(), Reason> {
     eventually("the node checks tokens", || async {
         let answer = check_expression(store, index, token).await;
         (answer != Err(Reason::NotReady)).then_some(answer)

@@ -109,12 +109,14 @@ class DeleteArchivesRequest(_message.Message):
     def __init__(self, stream_id: _Optional[str] = ..., before_version: _Optional[int] = ...) -> None: ...
 
 class DeleteArchivesResponse(_message.Message):
-    __slots__ = ("archives", "has_more")
+    __slots__ = ("archives", "has_more", "notices")
     ARCHIVES_FIELD_NUMBER: _ClassVar[int]
     HAS_MORE_FIELD_NUMBER: _ClassVar[int]
+    NOTICES_FIELD_NUMBER: _ClassVar[int]
     archives: _containers.RepeatedCompositeFieldContainer[Archive]
     has_more: bool
-    def __init__(self, archives: _Optional[_Iterable[_Union[Archive, _Mapping]]] = ..., has_more: bool = ...) -> None: ...
+    notices: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, archives: _Optional[_Iterable[_Union[Archive, _Mapping]]] = ..., has_more: bool = ..., notices: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RestoreArchiveRequest(_message.Message):
     __slots__ = ("stream_id", "key", "target_stream_id", "page_token")

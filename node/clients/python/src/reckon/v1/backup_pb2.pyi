@@ -97,20 +97,34 @@ class Backup(_message.Message):
     def __init__(self, id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., store_name: _Optional[str] = ..., epoch: _Optional[int] = ..., node_id: _Optional[int] = ..., node_name: _Optional[str] = ..., seal: _Optional[int] = ..., position: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., log_term: _Optional[int] = ..., log_index: _Optional[int] = ..., created_us: _Optional[int] = ..., last_event_us: _Optional[int] = ..., digest: _Optional[str] = ..., bytes: _Optional[int] = ..., files: _Optional[int] = ..., uses_archives: bool = ..., increments: _Optional[_Union[Increments, _Mapping]] = ...) -> None: ...
 
 class Increments(_message.Message):
-    __slots__ = ("count", "bytes", "last_id", "position", "last_event_us", "is_broken")
+    __slots__ = ("count", "bytes", "last_id", "position", "last_event_us", "is_broken", "gaps")
     COUNT_FIELD_NUMBER: _ClassVar[int]
     BYTES_FIELD_NUMBER: _ClassVar[int]
     LAST_ID_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
     LAST_EVENT_US_FIELD_NUMBER: _ClassVar[int]
     IS_BROKEN_FIELD_NUMBER: _ClassVar[int]
+    GAPS_FIELD_NUMBER: _ClassVar[int]
     count: int
     bytes: int
     last_id: str
     position: int
     last_event_us: int
     is_broken: bool
-    def __init__(self, count: _Optional[int] = ..., bytes: _Optional[int] = ..., last_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., is_broken: bool = ...) -> None: ...
+    gaps: _containers.RepeatedCompositeFieldContainer[PointGap]
+    def __init__(self, count: _Optional[int] = ..., bytes: _Optional[int] = ..., last_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., is_broken: bool = ..., gaps: _Optional[_Iterable[_Union[PointGap, _Mapping]]] = ...) -> None: ...
+
+class PointGap(_message.Message):
+    __slots__ = ("from_position", "to_position", "from_us", "to_us")
+    FROM_POSITION_FIELD_NUMBER: _ClassVar[int]
+    TO_POSITION_FIELD_NUMBER: _ClassVar[int]
+    FROM_US_FIELD_NUMBER: _ClassVar[int]
+    TO_US_FIELD_NUMBER: _ClassVar[int]
+    from_position: int
+    to_position: int
+    from_us: int
+    to_us: int
+    def __init__(self, from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., from_us: _Optional[int] = ..., to_us: _Optional[int] = ...) -> None: ...
 
 class ListBackupsRequest(_message.Message):
     __slots__ = ("url", "cluster_id")
@@ -121,7 +135,7 @@ class ListBackupsRequest(_message.Message):
     def __init__(self, url: _Optional[str] = ..., cluster_id: _Optional[str] = ...) -> None: ...
 
 class ListBackupsResponse(_message.Message):
-    __slots__ = ("backups", "unreadable", "cluster_id")
+    __slots__ = ("backups", "unreadable", "cluster_id", "successor")
     class UnreadableEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -132,10 +146,12 @@ class ListBackupsResponse(_message.Message):
     BACKUPS_FIELD_NUMBER: _ClassVar[int]
     UNREADABLE_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    SUCCESSOR_FIELD_NUMBER: _ClassVar[int]
     backups: _containers.RepeatedCompositeFieldContainer[Backup]
     unreadable: _containers.ScalarMap[str, str]
     cluster_id: str
-    def __init__(self, backups: _Optional[_Iterable[_Union[Backup, _Mapping]]] = ..., unreadable: _Optional[_Mapping[str, str]] = ..., cluster_id: _Optional[str] = ...) -> None: ...
+    successor: str
+    def __init__(self, backups: _Optional[_Iterable[_Union[Backup, _Mapping]]] = ..., unreadable: _Optional[_Mapping[str, str]] = ..., cluster_id: _Optional[str] = ..., successor: _Optional[str] = ...) -> None: ...
 
 class VerifyBackupRequest(_message.Message):
     __slots__ = ("url", "cluster_id", "backup_id", "verification")
@@ -198,6 +214,32 @@ class PruneBackupsResponse(_message.Message):
     removed_files: int
     removed_bytes: int
     def __init__(self, removed: _Optional[_Iterable[str]] = ..., kept: _Optional[int] = ..., removed_files: _Optional[int] = ..., removed_bytes: _Optional[int] = ...) -> None: ...
+
+class TidyBackupsRequest(_message.Message):
+    __slots__ = ("url", "cluster_id", "dry_run", "discard_lost_events")
+    URL_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    DRY_RUN_FIELD_NUMBER: _ClassVar[int]
+    DISCARD_LOST_EVENTS_FIELD_NUMBER: _ClassVar[int]
+    url: str
+    cluster_id: str
+    dry_run: bool
+    discard_lost_events: bool
+    def __init__(self, url: _Optional[str] = ..., cluster_id: _Optional[str] = ..., dry_run: bool = ..., discard_lost_events: bool = ...) -> None: ...
+
+class TidyBackupsResponse(_message.Message):
+    __slots__ = ("cluster_id", "removed", "removed_files", "removed_bytes", "has_versions")
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FILES_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_BYTES_FIELD_NUMBER: _ClassVar[int]
+    HAS_VERSIONS_FIELD_NUMBER: _ClassVar[int]
+    cluster_id: str
+    removed: _containers.RepeatedScalarFieldContainer[str]
+    removed_files: int
+    removed_bytes: int
+    has_versions: bool
+    def __init__(self, cluster_id: _Optional[str] = ..., removed: _Optional[_Iterable[str]] = ..., removed_files: _Optional[int] = ..., removed_bytes: _Optional[int] = ..., has_versions: bool = ...) -> None: ...
 
 class TakeOverRequest(_message.Message):
     __slots__ = ("url",)

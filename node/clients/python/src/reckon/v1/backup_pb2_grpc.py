@@ -63,6 +63,11 @@ class BackupsStub(object):
                 request_serializer=reckon_dot_v1_dot_backup__pb2.PruneBackupsRequest.SerializeToString,
                 response_deserializer=reckon_dot_v1_dot_backup__pb2.PruneBackupsResponse.FromString,
                 _registered_method=True)
+        self.Tidy = channel.unary_unary(
+                '/reckon.v1.Backups/Tidy',
+                request_serializer=reckon_dot_v1_dot_backup__pb2.TidyBackupsRequest.SerializeToString,
+                response_deserializer=reckon_dot_v1_dot_backup__pb2.TidyBackupsResponse.FromString,
+                _registered_method=True)
         self.TakeOver = channel.unary_unary(
                 '/reckon.v1.Backups/TakeOver',
                 request_serializer=reckon_dot_v1_dot_backup__pb2.TakeOverRequest.SerializeToString,
@@ -129,6 +134,14 @@ class BackupsServicer(object):
     def Prune(self, request, context):
         """Deletes the backups of the node's own store that the request does not keep, and the files that no other backup
         uses.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Tidy(self, request, context):
+        """Deletes the backups and keys of a store that this one has replaced by a promotion. Its archives stay, and so do the
+        files that close it. This store must have a complete backup, at `url` or at the location of its continuous backup.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -203,6 +216,11 @@ def add_BackupsServicer_to_server(servicer, server):
                     servicer.Prune,
                     request_deserializer=reckon_dot_v1_dot_backup__pb2.PruneBackupsRequest.FromString,
                     response_serializer=reckon_dot_v1_dot_backup__pb2.PruneBackupsResponse.SerializeToString,
+            ),
+            'Tidy': grpc.unary_unary_rpc_method_handler(
+                    servicer.Tidy,
+                    request_deserializer=reckon_dot_v1_dot_backup__pb2.TidyBackupsRequest.FromString,
+                    response_serializer=reckon_dot_v1_dot_backup__pb2.TidyBackupsResponse.SerializeToString,
             ),
             'TakeOver': grpc.unary_unary_rpc_method_handler(
                     servicer.TakeOver,
@@ -369,6 +387,33 @@ class Backups(object):
             '/reckon.v1.Backups/Prune',
             reckon_dot_v1_dot_backup__pb2.PruneBackupsRequest.SerializeToString,
             reckon_dot_v1_dot_backup__pb2.PruneBackupsResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Tidy(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/reckon.v1.Backups/Tidy',
+            reckon_dot_v1_dot_backup__pb2.TidyBackupsRequest.SerializeToString,
+            reckon_dot_v1_dot_backup__pb2.TidyBackupsResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -5,6 +5,7 @@ use super::Announcement::{Postponed, Refused, Written};
 use super::*;
 
 const QUIET_TIME: Duration = Duration::from_secs(15);
+const CLOSING_TIME: Duration = Duration::from_secs(6);
 const WRITTEN: Announcement = Written { generation: 0 };
 const LOSSY: Action = Found { is_lossless: false };
 /// The point in which the source is closed.
@@ -27,7 +28,7 @@ fn at(second: u64, point: &'static str, approved: &'static str) -> Observation<'
 /// Each row has the result of the announcement, if one is expected, and the action after that.
 #[track_caller]
 fn check(rows: &[(Observation<'_>, Option<Announcement>, Action)]) {
-    let mut judge = PromotionJudge::new(QUIET_TIME);
+    let mut judge = PromotionJudge::new(QUIET_TIME, CLOSING_TIME);
     for (seen, announcement, expected) in rows {
         let mut action = judge.step(seen);
         if let Some(announcement) = announcement {
@@ -48,6 +49,28 @@ fn planned_switch_waits_for_the_last_state() {
         (at(17, "a", ""), None, OfferLoss),
         (at(18, LAST, ""), Some(WRITTEN), Found { is_lossless: true }),
     ]);
+}
+
+#[test]
+fn approval_gives_the_source_time_to_close() {
+    check(&[
+        (at(0, "a", ""), Some(WRITTEN), Wait),
+        (at(20, "a", "a"), Some(WRITTEN), Wait),
+        (at(25, "a", "a"), None, OfferLoss),
+        (at(26, "a", "a"), Some(WRITTEN), LOSSY),
+    ]);
+}
+
+#[test]
+fn failed_write_of_an_approval_is_repeated() {
+    let begun = [(at(0, "a", ""), Some(WRITTEN), Wait), (at(20, "a", "a"), Some(Postponed), Wait)];
+    let written =
+        [(at(21, "a", "a"), Some(WRITTEN), Wait), (at(27, "a", "a"), Some(WRITTEN), LOSSY)];
+    let given_up =
+        [(at(34, "a", "a"), Some(Postponed), Wait), (at(35, "a", "a"), Some(Postponed), LOSSY)];
+    for end in [written, given_up] {
+        check(&[begun, end].concat());
+    }
 }
 
 #[test]
@@ -94,7 +117,7 @@ fn approval_without_the_location_needs_one_poll() {
 
 #[test]
 fn no_sequence_founds_with_an_unapproved_loss() {
-    assert!(explore(&PromotionJudge::new(QUIET_TIME), 0, 3) > 0);
+    assert!(explore(&PromotionJudge::new(QUIET_TIME, CLOSING_TIME), 0, 3) > 0);
 }
 
 /// Checks all sequences of so many observations, and returns how many of them found a store.
@@ -121,6 +144,7 @@ fn explore(before: &PromotionJudge, second: u64, length: u32) -> u64 {
             assert_ne!(announcement, Refused);
             assert_eq!(is_lossless, seen.point_id == LAST && announcement == WRITTEN, "{seen:?}");
             assert!(is_lossless || seen.approved_nonce == seen.point_id, "{seen:?}");
+            assert!(seen.is_final_in(0), "{seen:?}");
             founded += 1;
         }
     }

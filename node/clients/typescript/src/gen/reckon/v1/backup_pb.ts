@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/backup.proto.
  */
 export const file_reckon_v1_backup: GenFile = /*@__PURE__*/
-  fileDesc("ChZyZWNrb24vdjEvYmFja3VwLnByb3RvEglyZWNrb24udjEiUQoTQ3JlYXRlQmFja3VwUmVxdWVzdBILCgN1cmwYASABKAkSLQoMdmVyaWZpY2F0aW9uGAIgASgOMhcucmVja29uLnYxLlZlcmlmaWNhdGlvbiJ9ChRDcmVhdGVCYWNrdXBSZXNwb25zZRItCghwcm9ncmVzcxgBIAEoCzIZLnJlY2tvbi52MS5CYWNrdXBQcm9ncmVzc0gAEisKB2NyZWF0ZWQYAiABKAsyGC5yZWNrb24udjEuQ3JlYXRlZEJhY2t1cEgAQgkKB21lc3NhZ2UiSAoOQmFja3VwUHJvZ3Jlc3MSDQoFcGhhc2UYASABKAkSEwoLYnl0ZXNfdG90YWwYAiABKAQSEgoKYnl0ZXNfZG9uZRgDIAEoBCJiCg1DcmVhdGVkQmFja3VwEiEKBmJhY2t1cBgBIAEoCzIRLnJlY2tvbi52MS5CYWNrdXASFgoOdXBsb2FkZWRfYnl0ZXMYAiABKAQSFgoOdXBsb2FkZWRfZmlsZXMYAyABKAQimwMKBkJhY2t1cBIKCgJpZBgBIAEoCRISCgpjbHVzdGVyX2lkGAIgASgJEhIKCnN0b3JlX25hbWUYAyABKAkSDQoFZXBvY2gYBCABKAQSDwoHbm9kZV9pZBgFIAEoBBIRCglub2RlX25hbWUYBiABKAkSDAoEc2VhbBgHIAEoBBIQCghwb3NpdGlvbhgIIAEoBBIOCgZldmVudHMYCSABKAQSDwoHc3RyZWFtcxgKIAEoBBIQCghsb2dfdGVybRgLIAEoBBIRCglsb2dfaW5kZXgYDCABKAQSEgoKY3JlYXRlZF91cxgNIAEoBBIVCg1sYXN0X2V2ZW50X3VzGA4gASgEEg4KBmRpZ2VzdBgPIAEoCRINCgVieXRlcxgQIAEoBBINCgVmaWxlcxgRIAEoBBIaCg11c2VzX2FyY2hpdmVzGBIgASgISACIAQESLgoKaW5jcmVtZW50cxgTIAEoCzIVLnJlY2tvbi52MS5JbmNyZW1lbnRzSAGIAQFCEAoOX3VzZXNfYXJjaGl2ZXNCDQoLX2luY3JlbWVudHMidwoKSW5jcmVtZW50cxINCgVjb3VudBgBIAEoBBINCgVieXRlcxgCIAEoBBIPCgdsYXN0X2lkGAMgASgJEhAKCHBvc2l0aW9uGAQgASgEEhUKDWxhc3RfZXZlbnRfdXMYBSABKAQSEQoJaXNfYnJva2VuGAYgASgIIjUKEkxpc3RCYWNrdXBzUmVxdWVzdBILCgN1cmwYASABKAkSEgoKY2x1c3Rlcl9pZBgCIAEoCSLEAQoTTGlzdEJhY2t1cHNSZXNwb25zZRIiCgdiYWNrdXBzGAEgAygLMhEucmVja29uLnYxLkJhY2t1cBJCCgp1bnJlYWRhYmxlGAIgAygLMi4ucmVja29uLnYxLkxpc3RCYWNrdXBzUmVzcG9uc2UuVW5yZWFkYWJsZUVudHJ5EhIKCmNsdXN0ZXJfaWQYAyABKAkaMQoPVW5yZWFkYWJsZUVudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEieAoTVmVyaWZ5QmFja3VwUmVxdWVzdBILCgN1cmwYASABKAkSEgoKY2x1c3Rlcl9pZBgCIAEoCRIRCgliYWNrdXBfaWQYAyABKAkSLQoMdmVyaWZpY2F0aW9uGAQgASgOMhcucmVja29uLnYxLlZlcmlmaWNhdGlvbiJ3ChRWZXJpZnlCYWNrdXBSZXNwb25zZRItCghwcm9ncmVzcxgBIAEoCzIZLnJlY2tvbi52MS5CYWNrdXBQcm9ncmVzc0gAEiUKCHZlcmlmaWVkGAIgASgLMhEucmVja29uLnYxLkJhY2t1cEgAQgkKB21lc3NhZ2UiNQoTRGVsZXRlQmFja3VwUmVxdWVzdBILCgN1cmwYASABKAkSEQoJYmFja3VwX2lkGAIgASgJIkQKFERlbGV0ZUJhY2t1cFJlc3BvbnNlEhUKDXJlbW92ZWRfZmlsZXMYASABKAQSFQoNcmVtb3ZlZF9ieXRlcxgCIAEoBCJxChNQcnVuZUJhY2t1cHNSZXF1ZXN0EgsKA3VybBgBIAEoCRIRCglrZWVwX2xhc3QYAiABKAQSFgoOa2VlcF93aXRoaW5fbXMYAyABKAQSDwoHZHJ5X3J1bhgEIAEoCBIRCgl3aW5kb3dfbXMYBSABKAQiYwoUUHJ1bmVCYWNrdXBzUmVzcG9uc2USDwoHcmVtb3ZlZBgBIAMoCRIMCgRrZXB0GAIgASgEEhUKDXJlbW92ZWRfZmlsZXMYAyABKAQSFQoNcmVtb3ZlZF9ieXRlcxgEIAEoBCIeCg9UYWtlT3ZlclJlcXVlc3QSCwoDdXJsGAEgASgJIhIKEFRha2VPdmVyUmVzcG9uc2UitAEKDlJlc3RvcmVSZXF1ZXN0EgsKA3VybBgBIAEoCRIXCg9mcm9tX2NsdXN0ZXJfaWQYAiABKAkSEgoIcG9zaXRpb24YAyABKARIABIRCgd0aW1lX3VzGAQgASgESAASEwoJYmFja3VwX2lkGAUgASgJSAASEgoKY2x1c3Rlcl9pZBgGIAEoCRIRCgl2b2x1bWVfaWQYByABKAkSEAoIYWN0aXZhdGUYCCABKAhCBwoFcG9pbnQieQoPUmVzdG9yZVJlc3BvbnNlEi0KCHByb2dyZXNzGAEgASgLMhkucmVja29uLnYxLkJhY2t1cFByb2dyZXNzSAASLAoIcmVzdG9yZWQYAiABKAsyGC5yZWNrb24udjEuUmVzdG9yZWRTdG9yZUgAQgkKB21lc3NhZ2UiwAEKDVJlc3RvcmVkU3RvcmUSDwoHbm9kZV9pZBgBIAEoBBISCgpjbHVzdGVyX2lkGAIgASgJEg0KBWVwb2NoGAMgASgEEhcKD2Zyb21fY2x1c3Rlcl9pZBgEIAEoCRIRCgliYWNrdXBfaWQYBSABKAkSEAoIcG9zaXRpb24YBiABKAQSFQoNbGFzdF9ldmVudF91cxgHIAEoBBIVCg11c2VzX2FyY2hpdmVzGAggASgIEg8KB25vdGljZXMYCSADKAkiQAoSUGxhblJlc3RvcmVSZXF1ZXN0EioKB3Jlc3RvcmUYASABKAsyGS5yZWNrb24udjEuUmVzdG9yZVJlcXVlc3QiSAoTUGxhblJlc3RvcmVSZXNwb25zZRIgCgVwb2ludBgBIAEoCzIRLnJlY2tvbi52MS5CYWNrdXASDwoHbm90aWNlcxgCIAMoCSJjChRGb2xsb3dCYWNrdXBzUmVxdWVzdBILCgN1cmwYASABKAkSFwoPZnJvbV9jbHVzdGVyX2lkGAIgASgJEhIKCmNsdXN0ZXJfaWQYAyABKAkSEQoJdm9sdW1lX2lkGAQgASgJIkIKFUZvbGxvd0JhY2t1cHNSZXNwb25zZRIpCgdzdGFuZGJ5GAEgASgLMhgucmVja29uLnYxLlN0YW5kYnlTdGF0dXMiawoVUHJvbW90ZVN0YW5kYnlSZXF1ZXN0EhEKCXZvbHVtZV9pZBgBIAEoCRIQCghhY3RpdmF0ZRgCIAEoCBIUCgxhcHByb3ZlX2xvc3MYAyABKAkSFwoPaXNfb25seV9mb3VuZGVyGAQgASgIInwKFlByb21vdGVTdGFuZGJ5UmVzcG9uc2USKwoHc3RhbmRieRgBIAEoCzIYLnJlY2tvbi52MS5TdGFuZGJ5U3RhdHVzSAASLAoIcHJvbW90ZWQYAiABKAsyGC5yZWNrb24udjEuUHJvbW90ZWRTdG9yZUgAQgcKBXN0YXRlImMKDVByb21vdGVkU3RvcmUSJwoFc3RvcmUYASABKAsyGC5yZWNrb24udjEuUmVzdG9yZWRTdG9yZRITCgtpc19sb3NzbGVzcxgCIAEoCBIUCgxpc19hbm5vdW5jZWQYAyABKAgqXwoMVmVyaWZpY2F0aW9uEhwKGFZFUklGSUNBVElPTl9VTlNQRUNJRklFRBAAEhkKFVZFUklGSUNBVElPTl9DT05URU5UUxABEhYKElZFUklGSUNBVElPTl9TSVpFUxACMtkHCgdCYWNrdXBzEmIKBkNyZWF0ZRIeLnJlY2tvbi52MS5DcmVhdGVCYWNrdXBSZXF1ZXN0Gh8ucmVja29uLnYxLkNyZWF0ZUJhY2t1cFJlc3BvbnNlIhWyhRwNYmFja3VwL2NyZWF0ZbiFHAEwARJWCgRMaXN0Eh0ucmVja29uLnYxLkxpc3RCYWNrdXBzUmVxdWVzdBoeLnJlY2tvbi52MS5MaXN0QmFja3Vwc1Jlc3BvbnNlIg+yhRwLYmFja3VwL3JlYWQSYAoGVmVyaWZ5Eh4ucmVja29uLnYxLlZlcmlmeUJhY2t1cFJlcXVlc3QaHy5yZWNrb24udjEuVmVyaWZ5QmFja3VwUmVzcG9uc2UiE7KFHAtiYWNrdXAvcmVhZLiFHAEwARJgCgZEZWxldGUSHi5yZWNrb24udjEuRGVsZXRlQmFja3VwUmVxdWVzdBofLnJlY2tvbi52MS5EZWxldGVCYWNrdXBSZXNwb25zZSIVsoUcDWJhY2t1cC9kZWxldGW4hRwBEl8KBVBydW5lEh4ucmVja29uLnYxLlBydW5lQmFja3Vwc1JlcXVlc3QaHy5yZWNrb24udjEuUHJ1bmVCYWNrdXBzUmVzcG9uc2UiFbKFHA1iYWNrdXAvZGVsZXRluIUcARJaCghUYWtlT3ZlchIaLnJlY2tvbi52MS5UYWtlT3ZlclJlcXVlc3QaGy5yZWNrb24udjEuVGFrZU92ZXJSZXNwb25zZSIVsoUcDWJhY2t1cC9kZWxldGW4hRwBElkKB1Jlc3RvcmUSGS5yZWNrb24udjEuUmVzdG9yZVJlcXVlc3QaGi5yZWNrb24udjEuUmVzdG9yZVJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAEwARJdCgtQbGFuUmVzdG9yZRIdLnJlY2tvbi52MS5QbGFuUmVzdG9yZVJlcXVlc3QaHi5yZWNrb24udjEuUGxhblJlc3RvcmVSZXNwb25zZSIPsoUcC2JhY2t1cC9yZWFkEmkKDUZvbGxvd0JhY2t1cHMSHy5yZWNrb24udjEuRm9sbG93QmFja3Vwc1JlcXVlc3QaIC5yZWNrb24udjEuRm9sbG93QmFja3Vwc1Jlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESbAoOUHJvbW90ZVN0YW5kYnkSIC5yZWNrb24udjEuUHJvbW90ZVN0YW5kYnlSZXF1ZXN0GiEucmVja29uLnYxLlByb21vdGVTdGFuZGJ5UmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcAUI9Cg1kZXYucmVja29uLnYxQgtCYWNrdXBQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z", [file_reckon_v1_cluster, file_reckon_v1_rights]);
+  fileDesc("ChZyZWNrb24vdjEvYmFja3VwLnByb3RvEglyZWNrb24udjEiUQoTQ3JlYXRlQmFja3VwUmVxdWVzdBILCgN1cmwYASABKAkSLQoMdmVyaWZpY2F0aW9uGAIgASgOMhcucmVja29uLnYxLlZlcmlmaWNhdGlvbiJ9ChRDcmVhdGVCYWNrdXBSZXNwb25zZRItCghwcm9ncmVzcxgBIAEoCzIZLnJlY2tvbi52MS5CYWNrdXBQcm9ncmVzc0gAEisKB2NyZWF0ZWQYAiABKAsyGC5yZWNrb24udjEuQ3JlYXRlZEJhY2t1cEgAQgkKB21lc3NhZ2UiSAoOQmFja3VwUHJvZ3Jlc3MSDQoFcGhhc2UYASABKAkSEwoLYnl0ZXNfdG90YWwYAiABKAQSEgoKYnl0ZXNfZG9uZRgDIAEoBCJiCg1DcmVhdGVkQmFja3VwEiEKBmJhY2t1cBgBIAEoCzIRLnJlY2tvbi52MS5CYWNrdXASFgoOdXBsb2FkZWRfYnl0ZXMYAiABKAQSFgoOdXBsb2FkZWRfZmlsZXMYAyABKAQimwMKBkJhY2t1cBIKCgJpZBgBIAEoCRISCgpjbHVzdGVyX2lkGAIgASgJEhIKCnN0b3JlX25hbWUYAyABKAkSDQoFZXBvY2gYBCABKAQSDwoHbm9kZV9pZBgFIAEoBBIRCglub2RlX25hbWUYBiABKAkSDAoEc2VhbBgHIAEoBBIQCghwb3NpdGlvbhgIIAEoBBIOCgZldmVudHMYCSABKAQSDwoHc3RyZWFtcxgKIAEoBBIQCghsb2dfdGVybRgLIAEoBBIRCglsb2dfaW5kZXgYDCABKAQSEgoKY3JlYXRlZF91cxgNIAEoBBIVCg1sYXN0X2V2ZW50X3VzGA4gASgEEg4KBmRpZ2VzdBgPIAEoCRINCgVieXRlcxgQIAEoBBINCgVmaWxlcxgRIAEoBBIaCg11c2VzX2FyY2hpdmVzGBIgASgISACIAQESLgoKaW5jcmVtZW50cxgTIAEoCzIVLnJlY2tvbi52MS5JbmNyZW1lbnRzSAGIAQFCEAoOX3VzZXNfYXJjaGl2ZXNCDQoLX2luY3JlbWVudHMimgEKCkluY3JlbWVudHMSDQoFY291bnQYASABKAQSDQoFYnl0ZXMYAiABKAQSDwoHbGFzdF9pZBgDIAEoCRIQCghwb3NpdGlvbhgEIAEoBBIVCg1sYXN0X2V2ZW50X3VzGAUgASgEEhEKCWlzX2Jyb2tlbhgGIAEoCBIhCgRnYXBzGAcgAygLMhMucmVja29uLnYxLlBvaW50R2FwIlYKCFBvaW50R2FwEhUKDWZyb21fcG9zaXRpb24YASABKAQSEwoLdG9fcG9zaXRpb24YAiABKAQSDwoHZnJvbV91cxgDIAEoBBINCgV0b191cxgEIAEoBCI1ChJMaXN0QmFja3Vwc1JlcXVlc3QSCwoDdXJsGAEgASgJEhIKCmNsdXN0ZXJfaWQYAiABKAki1wEKE0xpc3RCYWNrdXBzUmVzcG9uc2USIgoHYmFja3VwcxgBIAMoCzIRLnJlY2tvbi52MS5CYWNrdXASQgoKdW5yZWFkYWJsZRgCIAMoCzIuLnJlY2tvbi52MS5MaXN0QmFja3Vwc1Jlc3BvbnNlLlVucmVhZGFibGVFbnRyeRISCgpjbHVzdGVyX2lkGAMgASgJEhEKCXN1Y2Nlc3NvchgEIAEoCRoxCg9VbnJlYWRhYmxlRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJ4ChNWZXJpZnlCYWNrdXBSZXF1ZXN0EgsKA3VybBgBIAEoCRISCgpjbHVzdGVyX2lkGAIgASgJEhEKCWJhY2t1cF9pZBgDIAEoCRItCgx2ZXJpZmljYXRpb24YBCABKA4yFy5yZWNrb24udjEuVmVyaWZpY2F0aW9uIncKFFZlcmlmeUJhY2t1cFJlc3BvbnNlEi0KCHByb2dyZXNzGAEgASgLMhkucmVja29uLnYxLkJhY2t1cFByb2dyZXNzSAASJQoIdmVyaWZpZWQYAiABKAsyES5yZWNrb24udjEuQmFja3VwSABCCQoHbWVzc2FnZSI1ChNEZWxldGVCYWNrdXBSZXF1ZXN0EgsKA3VybBgBIAEoCRIRCgliYWNrdXBfaWQYAiABKAkiRAoURGVsZXRlQmFja3VwUmVzcG9uc2USFQoNcmVtb3ZlZF9maWxlcxgBIAEoBBIVCg1yZW1vdmVkX2J5dGVzGAIgASgEInEKE1BydW5lQmFja3Vwc1JlcXVlc3QSCwoDdXJsGAEgASgJEhEKCWtlZXBfbGFzdBgCIAEoBBIWCg5rZWVwX3dpdGhpbl9tcxgDIAEoBBIPCgdkcnlfcnVuGAQgASgIEhEKCXdpbmRvd19tcxgFIAEoBCJjChRQcnVuZUJhY2t1cHNSZXNwb25zZRIPCgdyZW1vdmVkGAEgAygJEgwKBGtlcHQYAiABKAQSFQoNcmVtb3ZlZF9maWxlcxgDIAEoBBIVCg1yZW1vdmVkX2J5dGVzGAQgASgEImMKElRpZHlCYWNrdXBzUmVxdWVzdBILCgN1cmwYASABKAkSEgoKY2x1c3Rlcl9pZBgCIAEoCRIPCgdkcnlfcnVuGAMgASgIEhsKE2Rpc2NhcmRfbG9zdF9ldmVudHMYBCABKAgifgoTVGlkeUJhY2t1cHNSZXNwb25zZRISCgpjbHVzdGVyX2lkGAEgASgJEg8KB3JlbW92ZWQYAiADKAkSFQoNcmVtb3ZlZF9maWxlcxgDIAEoBBIVCg1yZW1vdmVkX2J5dGVzGAQgASgEEhQKDGhhc192ZXJzaW9ucxgFIAEoCCIeCg9UYWtlT3ZlclJlcXVlc3QSCwoDdXJsGAEgASgJIhIKEFRha2VPdmVyUmVzcG9uc2UitAEKDlJlc3RvcmVSZXF1ZXN0EgsKA3VybBgBIAEoCRIXCg9mcm9tX2NsdXN0ZXJfaWQYAiABKAkSEgoIcG9zaXRpb24YAyABKARIABIRCgd0aW1lX3VzGAQgASgESAASEwoJYmFja3VwX2lkGAUgASgJSAASEgoKY2x1c3Rlcl9pZBgGIAEoCRIRCgl2b2x1bWVfaWQYByABKAkSEAoIYWN0aXZhdGUYCCABKAhCBwoFcG9pbnQieQoPUmVzdG9yZVJlc3BvbnNlEi0KCHByb2dyZXNzGAEgASgLMhkucmVja29uLnYxLkJhY2t1cFByb2dyZXNzSAASLAoIcmVzdG9yZWQYAiABKAsyGC5yZWNrb24udjEuUmVzdG9yZWRTdG9yZUgAQgkKB21lc3NhZ2UiwAEKDVJlc3RvcmVkU3RvcmUSDwoHbm9kZV9pZBgBIAEoBBISCgpjbHVzdGVyX2lkGAIgASgJEg0KBWVwb2NoGAMgASgEEhcKD2Zyb21fY2x1c3Rlcl9pZBgEIAEoCRIRCgliYWNrdXBfaWQYBSABKAkSEAoIcG9zaXRpb24YBiABKAQSFQoNbGFzdF9ldmVudF91cxgHIAEoBBIVCg11c2VzX2FyY2hpdmVzGAggASgIEg8KB25vdGljZXMYCSADKAkiQAoSUGxhblJlc3RvcmVSZXF1ZXN0EioKB3Jlc3RvcmUYASABKAsyGS5yZWNrb24udjEuUmVzdG9yZVJlcXVlc3QiSAoTUGxhblJlc3RvcmVSZXNwb25zZRIgCgVwb2ludBgBIAEoCzIRLnJlY2tvbi52MS5CYWNrdXASDwoHbm90aWNlcxgCIAMoCSJjChRGb2xsb3dCYWNrdXBzUmVxdWVzdBILCgN1cmwYASABKAkSFwoPZnJvbV9jbHVzdGVyX2lkGAIgASgJEhIKCmNsdXN0ZXJfaWQYAyABKAkSEQoJdm9sdW1lX2lkGAQgASgJIkIKFUZvbGxvd0JhY2t1cHNSZXNwb25zZRIpCgdzdGFuZGJ5GAEgASgLMhgucmVja29uLnYxLlN0YW5kYnlTdGF0dXMiawoVUHJvbW90ZVN0YW5kYnlSZXF1ZXN0EhEKCXZvbHVtZV9pZBgBIAEoCRIQCghhY3RpdmF0ZRgCIAEoCBIUCgxhcHByb3ZlX2xvc3MYAyABKAkSFwoPaXNfb25seV9mb3VuZGVyGAQgASgIInwKFlByb21vdGVTdGFuZGJ5UmVzcG9uc2USKwoHc3RhbmRieRgBIAEoCzIYLnJlY2tvbi52MS5TdGFuZGJ5U3RhdHVzSAASLAoIcHJvbW90ZWQYAiABKAsyGC5yZWNrb24udjEuUHJvbW90ZWRTdG9yZUgAQgcKBXN0YXRlImMKDVByb21vdGVkU3RvcmUSJwoFc3RvcmUYASABKAsyGC5yZWNrb24udjEuUmVzdG9yZWRTdG9yZRITCgtpc19sb3NzbGVzcxgCIAEoCBIUCgxpc19hbm5vdW5jZWQYAyABKAgqXwoMVmVyaWZpY2F0aW9uEhwKGFZFUklGSUNBVElPTl9VTlNQRUNJRklFRBAAEhkKFVZFUklGSUNBVElPTl9DT05URU5UUxABEhYKElZFUklGSUNBVElPTl9TSVpFUxACMrcICgdCYWNrdXBzEmIKBkNyZWF0ZRIeLnJlY2tvbi52MS5DcmVhdGVCYWNrdXBSZXF1ZXN0Gh8ucmVja29uLnYxLkNyZWF0ZUJhY2t1cFJlc3BvbnNlIhWyhRwNYmFja3VwL2NyZWF0ZbiFHAEwARJWCgRMaXN0Eh0ucmVja29uLnYxLkxpc3RCYWNrdXBzUmVxdWVzdBoeLnJlY2tvbi52MS5MaXN0QmFja3Vwc1Jlc3BvbnNlIg+yhRwLYmFja3VwL3JlYWQSYAoGVmVyaWZ5Eh4ucmVja29uLnYxLlZlcmlmeUJhY2t1cFJlcXVlc3QaHy5yZWNrb24udjEuVmVyaWZ5QmFja3VwUmVzcG9uc2UiE7KFHAtiYWNrdXAvcmVhZLiFHAEwARJgCgZEZWxldGUSHi5yZWNrb24udjEuRGVsZXRlQmFja3VwUmVxdWVzdBofLnJlY2tvbi52MS5EZWxldGVCYWNrdXBSZXNwb25zZSIVsoUcDWJhY2t1cC9kZWxldGW4hRwBEl8KBVBydW5lEh4ucmVja29uLnYxLlBydW5lQmFja3Vwc1JlcXVlc3QaHy5yZWNrb24udjEuUHJ1bmVCYWNrdXBzUmVzcG9uc2UiFbKFHA1iYWNrdXAvZGVsZXRluIUcARJcCgRUaWR5Eh0ucmVja29uLnYxLlRpZHlCYWNrdXBzUmVxdWVzdBoeLnJlY2tvbi52MS5UaWR5QmFja3Vwc1Jlc3BvbnNlIhWyhRwNYmFja3VwL2RlbGV0ZbiFHAESWgoIVGFrZU92ZXISGi5yZWNrb24udjEuVGFrZU92ZXJSZXF1ZXN0GhsucmVja29uLnYxLlRha2VPdmVyUmVzcG9uc2UiFbKFHA1iYWNrdXAvZGVsZXRluIUcARJZCgdSZXN0b3JlEhkucmVja29uLnYxLlJlc3RvcmVSZXF1ZXN0GhoucmVja29uLnYxLlJlc3RvcmVSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBMAESXQoLUGxhblJlc3RvcmUSHS5yZWNrb24udjEuUGxhblJlc3RvcmVSZXF1ZXN0Gh4ucmVja29uLnYxLlBsYW5SZXN0b3JlUmVzcG9uc2UiD7KFHAtiYWNrdXAvcmVhZBJpCg1Gb2xsb3dCYWNrdXBzEh8ucmVja29uLnYxLkZvbGxvd0JhY2t1cHNSZXF1ZXN0GiAucmVja29uLnYxLkZvbGxvd0JhY2t1cHNSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEmwKDlByb21vdGVTdGFuZGJ5EiAucmVja29uLnYxLlByb21vdGVTdGFuZGJ5UmVxdWVzdBohLnJlY2tvbi52MS5Qcm9tb3RlU3RhbmRieVJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAFCPQoNZGV2LnJlY2tvbi52MUILQmFja3VwUHJvdG9QAVodcmVja29uLmRldi9yZWNrb24vdjE7cmVja29udjFiBnByb3RvMw", [file_reckon_v1_cluster, file_reckon_v1_rights]);
 
 /**
  * @generated from message reckon.v1.CreateBackupRequest
@@ -303,6 +303,13 @@ export type Increments = Message<"reckon.v1.Increments"> & {
    * @generated from field: bool is_broken = 6;
    */
   isBroken: boolean;
+
+  /**
+   * The first 100 increments that cover more than twelve seals, as after an outage of the location.
+   *
+   * @generated from field: repeated reckon.v1.PointGap gaps = 7;
+   */
+  gaps: PointGap[];
 };
 
 /**
@@ -311,6 +318,42 @@ export type Increments = Message<"reckon.v1.Increments"> & {
  */
 export const IncrementsSchema: GenMessage<Increments> = /*@__PURE__*/
   messageDesc(file_reckon_v1_backup, 5);
+
+/**
+ * Two successive points. No state between them can be restored.
+ *
+ * @generated from message reckon.v1.PointGap
+ */
+export type PointGap = Message<"reckon.v1.PointGap"> & {
+  /**
+   * @generated from field: uint64 from_position = 1;
+   */
+  fromPosition: bigint;
+
+  /**
+   * @generated from field: uint64 to_position = 2;
+   */
+  toPosition: bigint;
+
+  /**
+   * The times of their last events, in microseconds since 1970 UTC.
+   *
+   * @generated from field: uint64 from_us = 3;
+   */
+  fromUs: bigint;
+
+  /**
+   * @generated from field: uint64 to_us = 4;
+   */
+  toUs: bigint;
+};
+
+/**
+ * Describes the message reckon.v1.PointGap.
+ * Use `create(PointGapSchema)` to create a new message.
+ */
+export const PointGapSchema: GenMessage<PointGap> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_backup, 6);
 
 /**
  * @generated from message reckon.v1.ListBackupsRequest
@@ -335,7 +378,7 @@ export type ListBackupsRequest = Message<"reckon.v1.ListBackupsRequest"> & {
  * Use `create(ListBackupsRequestSchema)` to create a new message.
  */
 export const ListBackupsRequestSchema: GenMessage<ListBackupsRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 6);
+  messageDesc(file_reckon_v1_backup, 7);
 
 /**
  * @generated from message reckon.v1.ListBackupsResponse
@@ -357,6 +400,13 @@ export type ListBackupsResponse = Message<"reckon.v1.ListBackupsResponse"> & {
    * @generated from field: string cluster_id = 3;
    */
   clusterId: string;
+
+  /**
+   * The id of the store that has replaced this one by a promotion. Empty: there is none.
+   *
+   * @generated from field: string successor = 4;
+   */
+  successor: string;
 };
 
 /**
@@ -364,7 +414,7 @@ export type ListBackupsResponse = Message<"reckon.v1.ListBackupsResponse"> & {
  * Use `create(ListBackupsResponseSchema)` to create a new message.
  */
 export const ListBackupsResponseSchema: GenMessage<ListBackupsResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 7);
+  messageDesc(file_reckon_v1_backup, 8);
 
 /**
  * @generated from message reckon.v1.VerifyBackupRequest
@@ -400,7 +450,7 @@ export type VerifyBackupRequest = Message<"reckon.v1.VerifyBackupRequest"> & {
  * Use `create(VerifyBackupRequestSchema)` to create a new message.
  */
 export const VerifyBackupRequestSchema: GenMessage<VerifyBackupRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 8);
+  messageDesc(file_reckon_v1_backup, 9);
 
 /**
  * @generated from message reckon.v1.VerifyBackupResponse
@@ -431,7 +481,7 @@ export type VerifyBackupResponse = Message<"reckon.v1.VerifyBackupResponse"> & {
  * Use `create(VerifyBackupResponseSchema)` to create a new message.
  */
 export const VerifyBackupResponseSchema: GenMessage<VerifyBackupResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 9);
+  messageDesc(file_reckon_v1_backup, 10);
 
 /**
  * @generated from message reckon.v1.DeleteBackupRequest
@@ -453,7 +503,7 @@ export type DeleteBackupRequest = Message<"reckon.v1.DeleteBackupRequest"> & {
  * Use `create(DeleteBackupRequestSchema)` to create a new message.
  */
 export const DeleteBackupRequestSchema: GenMessage<DeleteBackupRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 10);
+  messageDesc(file_reckon_v1_backup, 11);
 
 /**
  * @generated from message reckon.v1.DeleteBackupResponse
@@ -477,7 +527,7 @@ export type DeleteBackupResponse = Message<"reckon.v1.DeleteBackupResponse"> & {
  * Use `create(DeleteBackupResponseSchema)` to create a new message.
  */
 export const DeleteBackupResponseSchema: GenMessage<DeleteBackupResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 11);
+  messageDesc(file_reckon_v1_backup, 12);
 
 /**
  * @generated from message reckon.v1.PruneBackupsRequest
@@ -524,7 +574,7 @@ export type PruneBackupsRequest = Message<"reckon.v1.PruneBackupsRequest"> & {
  * Use `create(PruneBackupsRequestSchema)` to create a new message.
  */
 export const PruneBackupsRequestSchema: GenMessage<PruneBackupsRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 12);
+  messageDesc(file_reckon_v1_backup, 13);
 
 /**
  * @generated from message reckon.v1.PruneBackupsResponse
@@ -560,7 +610,86 @@ export type PruneBackupsResponse = Message<"reckon.v1.PruneBackupsResponse"> & {
  * Use `create(PruneBackupsResponseSchema)` to create a new message.
  */
 export const PruneBackupsResponseSchema: GenMessage<PruneBackupsResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 13);
+  messageDesc(file_reckon_v1_backup, 14);
+
+/**
+ * @generated from message reckon.v1.TidyBackupsRequest
+ */
+export type TidyBackupsRequest = Message<"reckon.v1.TidyBackupsRequest"> & {
+  /**
+   * @generated from field: string url = 1;
+   */
+  url: string;
+
+  /**
+   * The id of the replaced store. Absent: the source of this store.
+   *
+   * @generated from field: string cluster_id = 2;
+   */
+  clusterId: string;
+
+  /**
+   * Returns what would be deleted, but deletes nothing.
+   *
+   * @generated from field: bool dry_run = 3;
+   */
+  dryRun: boolean;
+
+  /**
+   * Continues although the backups may have events that the promotion has lost.
+   *
+   * @generated from field: bool discard_lost_events = 4;
+   */
+  discardLostEvents: boolean;
+};
+
+/**
+ * Describes the message reckon.v1.TidyBackupsRequest.
+ * Use `create(TidyBackupsRequestSchema)` to create a new message.
+ */
+export const TidyBackupsRequestSchema: GenMessage<TidyBackupsRequest> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_backup, 15);
+
+/**
+ * @generated from message reckon.v1.TidyBackupsResponse
+ */
+export type TidyBackupsResponse = Message<"reckon.v1.TidyBackupsResponse"> & {
+  /**
+   * @generated from field: string cluster_id = 1;
+   */
+  clusterId: string;
+
+  /**
+   * As in PruneBackupsResponse.
+   *
+   * @generated from field: repeated string removed = 2;
+   */
+  removed: string[];
+
+  /**
+   * @generated from field: uint64 removed_files = 3;
+   */
+  removedFiles: bigint;
+
+  /**
+   * @generated from field: uint64 removed_bytes = 4;
+   */
+  removedBytes: bigint;
+
+  /**
+   * The bucket may keep versions of the deleted objects.
+   *
+   * @generated from field: bool has_versions = 5;
+   */
+  hasVersions: boolean;
+};
+
+/**
+ * Describes the message reckon.v1.TidyBackupsResponse.
+ * Use `create(TidyBackupsResponseSchema)` to create a new message.
+ */
+export const TidyBackupsResponseSchema: GenMessage<TidyBackupsResponse> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_backup, 16);
 
 /**
  * @generated from message reckon.v1.TakeOverRequest
@@ -579,7 +708,7 @@ export type TakeOverRequest = Message<"reckon.v1.TakeOverRequest"> & {
  * Use `create(TakeOverRequestSchema)` to create a new message.
  */
 export const TakeOverRequestSchema: GenMessage<TakeOverRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 14);
+  messageDesc(file_reckon_v1_backup, 17);
 
 /**
  * @generated from message reckon.v1.TakeOverResponse
@@ -592,7 +721,7 @@ export type TakeOverResponse = Message<"reckon.v1.TakeOverResponse"> & {
  * Use `create(TakeOverResponseSchema)` to create a new message.
  */
 export const TakeOverResponseSchema: GenMessage<TakeOverResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 15);
+  messageDesc(file_reckon_v1_backup, 18);
 
 /**
  * @generated from message reckon.v1.RestoreRequest
@@ -672,7 +801,7 @@ export type RestoreRequest = Message<"reckon.v1.RestoreRequest"> & {
  * Use `create(RestoreRequestSchema)` to create a new message.
  */
 export const RestoreRequestSchema: GenMessage<RestoreRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 16);
+  messageDesc(file_reckon_v1_backup, 19);
 
 /**
  * @generated from message reckon.v1.RestoreResponse
@@ -703,7 +832,7 @@ export type RestoreResponse = Message<"reckon.v1.RestoreResponse"> & {
  * Use `create(RestoreResponseSchema)` to create a new message.
  */
 export const RestoreResponseSchema: GenMessage<RestoreResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 17);
+  messageDesc(file_reckon_v1_backup, 20);
 
 /**
  * @generated from message reckon.v1.RestoredStore
@@ -737,7 +866,8 @@ export type RestoredStore = Message<"reckon.v1.RestoredStore"> & {
   backupId: string;
 
   /**
-   * All events below this position were restored. The next event gets this position.
+   * All events below this position were restored. The next event gets this position: it may be a system
+   * event with a later revocation.
    *
    * @generated from field: uint64 position = 6;
    */
@@ -770,7 +900,7 @@ export type RestoredStore = Message<"reckon.v1.RestoredStore"> & {
  * Use `create(RestoredStoreSchema)` to create a new message.
  */
 export const RestoredStoreSchema: GenMessage<RestoredStore> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 18);
+  messageDesc(file_reckon_v1_backup, 21);
 
 /**
  * @generated from message reckon.v1.PlanRestoreRequest
@@ -789,7 +919,7 @@ export type PlanRestoreRequest = Message<"reckon.v1.PlanRestoreRequest"> & {
  * Use `create(PlanRestoreRequestSchema)` to create a new message.
  */
 export const PlanRestoreRequestSchema: GenMessage<PlanRestoreRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 19);
+  messageDesc(file_reckon_v1_backup, 22);
 
 /**
  * @generated from message reckon.v1.PlanRestoreResponse
@@ -815,7 +945,7 @@ export type PlanRestoreResponse = Message<"reckon.v1.PlanRestoreResponse"> & {
  * Use `create(PlanRestoreResponseSchema)` to create a new message.
  */
 export const PlanRestoreResponseSchema: GenMessage<PlanRestoreResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 20);
+  messageDesc(file_reckon_v1_backup, 23);
 
 /**
  * @generated from message reckon.v1.FollowBackupsRequest
@@ -850,7 +980,7 @@ export type FollowBackupsRequest = Message<"reckon.v1.FollowBackupsRequest"> & {
  * Use `create(FollowBackupsRequestSchema)` to create a new message.
  */
 export const FollowBackupsRequestSchema: GenMessage<FollowBackupsRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 21);
+  messageDesc(file_reckon_v1_backup, 24);
 
 /**
  * @generated from message reckon.v1.FollowBackupsResponse
@@ -867,7 +997,7 @@ export type FollowBackupsResponse = Message<"reckon.v1.FollowBackupsResponse"> &
  * Use `create(FollowBackupsResponseSchema)` to create a new message.
  */
 export const FollowBackupsResponseSchema: GenMessage<FollowBackupsResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 22);
+  messageDesc(file_reckon_v1_backup, 25);
 
 /**
  * @generated from message reckon.v1.PromoteStandbyRequest
@@ -906,7 +1036,7 @@ export type PromoteStandbyRequest = Message<"reckon.v1.PromoteStandbyRequest"> &
  * Use `create(PromoteStandbyRequestSchema)` to create a new message.
  */
 export const PromoteStandbyRequestSchema: GenMessage<PromoteStandbyRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 23);
+  messageDesc(file_reckon_v1_backup, 26);
 
 /**
  * @generated from message reckon.v1.PromoteStandbyResponse
@@ -939,7 +1069,7 @@ export type PromoteStandbyResponse = Message<"reckon.v1.PromoteStandbyResponse">
  * Use `create(PromoteStandbyResponseSchema)` to create a new message.
  */
 export const PromoteStandbyResponseSchema: GenMessage<PromoteStandbyResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 24);
+  messageDesc(file_reckon_v1_backup, 27);
 
 /**
  * @generated from message reckon.v1.PromotedStore
@@ -970,7 +1100,7 @@ export type PromotedStore = Message<"reckon.v1.PromotedStore"> & {
  * Use `create(PromotedStoreSchema)` to create a new message.
  */
 export const PromotedStoreSchema: GenMessage<PromotedStore> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_backup, 25);
+  messageDesc(file_reckon_v1_backup, 28);
 
 /**
  * How the files of a backup are checked.
@@ -1066,6 +1196,17 @@ export const Backups: GenService<{
     methodKind: "unary";
     input: typeof PruneBackupsRequestSchema;
     output: typeof PruneBackupsResponseSchema;
+  },
+  /**
+   * Deletes the backups and keys of a store that this one has replaced by a promotion. Its archives stay, and so do the
+   * files that close it. This store must have a complete backup, at `url` or at the location of its continuous backup.
+   *
+   * @generated from rpc reckon.v1.Backups.Tidy
+   */
+  tidy: {
+    methodKind: "unary";
+    input: typeof TidyBackupsRequestSchema;
+    output: typeof TidyBackupsResponseSchema;
   },
   /**
    * Declares that this store has replaced the store that it was copied from, or an earlier store with its cluster id.

@@ -9,7 +9,7 @@ use crate::owner::Lineage;
 
 /// A backup or an increment.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Candidate {
+pub struct Candidate {
     pub lineage: Lineage,
     pub seal: u64,
     /// The earliest seal that an increment continues. `None`: it is a backup.
@@ -22,7 +22,7 @@ pub(super) struct Candidate {
 
 /// When the store had the state of a point, in microseconds since 1970 UTC.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Date {
+pub struct Date {
     /// The point has no later change.
     pub changed_us: u64,
     /// Whether it has a change at that time.
@@ -33,19 +33,21 @@ pub(super) struct Date {
 
 /// The planner needs the date of the candidate at this index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct NeedsDate(pub usize);
+pub struct NeedsDate(pub usize);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Choice {
+pub struct Choice {
     pub index: usize,
     /// The point has no event after the time. If its date is later, it may have other changes.
     pub date: Date,
     pub gap: Option<Gap>,
+    /// At the time, the store may have had another history, of which no point is left.
+    pub may_predate_lineage: bool,
 }
 
 /// What the store may have had at the time, besides the state of the chosen point.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Gap {
+pub enum Gap {
     /// Some events of the candidate at this index, unless the first of them is after the time.
     Events { next: usize },
     /// Some changes of the candidate at this index, unless the first of them is after the time. They have no events.
@@ -63,7 +65,7 @@ impl Candidate {
 }
 
 /// `points` are in the order of their lineages and seals. `None`: the time is before all of them.
-pub(super) fn plan(points: &[Candidate], time_us: u64) -> Result<Option<Choice>, NeedsDate> {
+pub fn plan(points: &[Candidate], time_us: u64) -> Result<Option<Choice>, NeedsDate> {
     let Some(lineage) = lineage_at(points, time_us) else { return Ok(None) };
     let fits = |it: &Candidate| it.lineage == lineage && it.last_event_us <= time_us;
     let Some(last) = points.iter().rposition(fits) else { return Ok(None) };
@@ -73,7 +75,14 @@ pub(super) fn plan(points: &[Candidate], time_us: u64) -> Result<Option<Choice>,
     if points[index].position == 0 && date.changed_us > time_us {
         return Ok(None);
     }
-    Ok(Some(Choice { index, date, gap: gap_after(points, index, date, time_us) }))
+    let is_first = points[..index].last().is_none_or(|it| it.lineage != lineage);
+    let may_predate_lineage = is_first && date.changed_us > time_us && lineage > Lineage::FIRST;
+    Ok(Some(Choice {
+        index,
+        date,
+        may_predate_lineage,
+        gap: gap_after(points, index, date, time_us),
+    }))
 }
 
 fn date_of(points: &[Candidate], index: usize) -> Result<Date, NeedsDate> {

@@ -1,16 +1,14 @@
 //! Finds the point for a time: reads what the [planner](plan) needs, and describes how the point differs from the state of
 //! that time.
 
-mod plan;
-
 use futures::{StreamExt as _, stream};
 use reckon_base::limits;
 
-use self::plan::{Candidate, Choice, Date, Gap, NeedsDate};
 use crate::error::BackupError;
 use crate::increments::{Listed, Opened};
 use crate::job::Job;
-use crate::manifest::Manifest;
+use crate::manifest::{Manifest, state_of};
+use crate::plan::time::{Candidate, Choice, Date, Gap, NeedsDate, plan};
 use crate::repository::Folder;
 use crate::restore::fetch_checkpoint;
 
@@ -62,6 +60,10 @@ impl<'a> Timeline<'a> {
             }
         }
         points.sort_by_key(|(it, _)| (it.lineage, it.seal, it.first_seal.is_none(), it.first_seal));
+        // Another point has the same state.
+        damaged.retain(|(id, _)| {
+            !points.iter().any(|(it, _)| state_of(id) == Some((it.lineage, it.seal)))
+        });
         let (candidates, objects) = points.into_iter().unzip();
         Ok(Self { folder, candidates, objects, damaged })
     }
@@ -69,9 +71,17 @@ impl<'a> Timeline<'a> {
     /// Returns the id of the point, and the notices about it.
     pub async fn find(mut self, time_us: u64) -> Result<(String, Vec<String>), BackupError> {
         let choice = self.plan(time_us).await?;
-        self.refuse_damage_before(choice.map_or(0, |it| it.index + 1))?;
+        if choice.is_none_or(|it| it.gap.is_some() || it.date.changed_us > time_us) {
+            self.refuse_damage_before(choice.map_or(0, |it| it.index + 1))?;
+        }
         let Some(choice) = choice else {
-            let what = format!("{} is before the first backup", time(time_us));
+            let first = self.candidates.first().and_then(|it| it.date);
+            let first = first.map(|it| format!(", which has the state of {}", time(it.changed_us)));
+            let what = format!(
+                "{} is before the first backup{}",
+                time(time_us),
+                first.unwrap_or_default()
+            );
             return Err(BackupError::NotFound(what));
         };
         let mut notices = Vec::from_iter(self.describe_gap(choice, time_us).await?);
@@ -85,12 +95,15 @@ impl<'a> Timeline<'a> {
                 time(choice.date.changed_us)
             ));
         }
+        if choice.may_predate_lineage {
+            notices.push("the point may lack events that a restore or recovery gave up: it is the first one left after that".to_owned());
+        }
         Ok((self.objects[choice.index].id().to_owned(), notices))
     }
 
     async fn plan(&mut self, time_us: u64) -> Result<Option<Choice>, BackupError> {
         loop {
-            let index = match plan::plan(&self.candidates, time_us) {
+            let index = match plan(&self.candidates, time_us) {
                 Ok(choice) => return Ok(choice),
                 Err(NeedsDate(index)) => index,
             };
@@ -255,7 +268,7 @@ fn date_of(manifest: &Manifest) -> Date {
     }
 }
 
-fn time(time_us: u64) -> String {
+pub(crate) fn time(time_us: u64) -> String {
     let time =
         i64::try_from(time_us).ok().and_then(|it| jiff::Timestamp::from_microsecond(it).ok());
     time.unwrap_or(jiff::Timestamp::MAX).to_string()

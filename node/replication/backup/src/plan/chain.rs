@@ -1,6 +1,8 @@
 //! Links listed increments to a chain. Two leaders may have uploaded the same seals, so increments can overlap. Pure.
 
-use super::Listed;
+use reckon_base::limits;
+
+use crate::increments::Listed;
 
 /// Increments that continue a backup, each after the one before.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -13,6 +15,14 @@ pub struct Chain {
 }
 
 impl Chain {
+    /// The increments that cover a long time without a point, each after its predecessor. `None`: that is the backup.
+    pub fn gaps(&self, backup_seal: u64) -> impl Iterator<Item = (Option<&Listed>, &Listed)> {
+        let earlier = std::iter::once(None).chain(self.increments.iter().map(Some));
+        earlier.zip(&self.increments).filter(move |(earlier, later)| {
+            later.seal - earlier.map_or(backup_seal, |it| it.seal) > limits::INCREMENT_GAP_SEALS
+        })
+    }
+
     /// The chain from `seal` up to the first increment that is not wanted. `listed` is in the order of its seals.
     pub(crate) fn link(
         mut seal: u64,
@@ -64,6 +74,13 @@ mod tests {
         check(&[(10, 11), (12, 13), (11, 15)], &[11, 15], false);
         let seals = [(10, 11), (11, 12), (11, 12), (12, 13), (13, 14), (13, 15)];
         assert_eq!(check(&seals, &[11, 12, 13, 14, 15], false).joints, [0, 2, 4]);
+    }
+
+    #[test]
+    fn increment_with_many_seals_is_a_gap() {
+        let chain = check(&[(0, 13), (13, 19)], &[13, 19], false);
+        assert!(chain.gaps(0).eq([(None, &chain.increments[0])]));
+        assert_eq!(chain.gaps(1).count(), 0);
     }
 
     #[test]

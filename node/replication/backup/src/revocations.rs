@@ -1,0 +1,233 @@
+//! The revocations in force, beside the backups. A restore of an earlier point adds them, as it applies later erasures.
+//!
+//! ```text
+//! revocations/{generation}-{epoch}-{version}-{digest of the object}
+//! ```
+//!
+//! Readers use the highest name of each lineage, so a late writer needs no lock. The caller encodes the contents.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+use object_store::path::Path;
+use reckon_api::v1::StandbyStatus;
+
+use crate::error::BackupError;
+use crate::manifest::{Manifest, name_digest};
+use crate::owner::Lineage;
+use crate::repository::Folder;
+use crate::timeline::time;
+
+const REVOCATIONS: &str = "revocations";
+
+/// The revocations that a folder has for the restore of a point.
+#[derive(Debug, Clone, Default)]
+pub struct SavedRevocations {
+    /// The list of each lineage from that of the point on, with the position below which the point has its entries.
+    pub lists: Vec<(Bytes, u64)>,
+    /// Says that later revocations may be missing.
+    pub notice: Option<String>,
+}
+
+/// The newest list of each lineage that can be read.
+#[derive(Debug, Default)]
+struct NewestLists {
+    intact: BTreeMap<Lineage, Bytes>,
+    /// The folder has a list, and none that is newer than these.
+    is_whole: bool,
+}
+
+impl Folder {
+    /// The highest version of a lineage.
+    pub async fn revocations_version(&self, lineage: Lineage) -> Result<Option<u64>, BackupError> {
+        Ok(self.list_revocations().await?.get(&lineage).and_then(|it| it.last()).map(|it| it.0))
+    }
+
+    /// `version` grows with each change within a lineage.
+    pub async fn write_revocations(
+        &self,
+        lineage: Lineage,
+        version: u64,
+        contents: Vec<u8>,
+    ) -> Result<(), BackupError> {
+        let Lineage { generation, epoch } = lineage;
+        let name = format!("{generation:04}-{epoch:06}-{version:012}-{}", name_digest(&contents));
+        let path = self.revocations_path().join(name);
+        let ((), mut listed) =
+            futures::try_join!(self.put(&path, contents), self.list_revocations())?;
+        let others = listed.remove(&lineage).unwrap_or_default();
+        // The last of them stays for a reader that has listed it. A refused deletion only leaves a small object.
+        for (_, outdated) in
+            others.iter().rev().filter(|it| it.0 <= version && it.1 != path).skip(1)
+        {
+            if self.delete(outdated).await.is_err() {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// Also reads those of the stores that have replaced this one. A missing or unreadable list gives a notice instead of
+    /// an error: it must not prevent a restore.
+    pub async fn read_revocations(
+        &self,
+        point: &Manifest,
+        now_us: u64,
+    ) -> Result<SavedRevocations, BackupError> {
+        // Before the lists, which precede each point.
+        let mut until_us = self.revocations_known_until(point, now_us).await?;
+        let NewestLists { intact, mut is_whole } = self.newest_lists(point.lineage()).await?;
+        let known_below = |lineage| if lineage == point.lineage() { point.position } else { 0 };
+        let mut lists: Vec<_> =
+            intact.into_iter().map(|(lineage, list)| (list, known_below(lineage))).collect();
+        for successor in self.successors().await {
+            let later_until_us = successor.revocations_known_until(point, now_us).await;
+            until_us = later_until_us.unwrap_or(Some(sealed_us(point)));
+            // The rights of a node may end at its source's folder.
+            let later = successor.newest_lists(Lineage::default()).await.unwrap_or_default();
+            is_whole &= later.is_whole;
+            lists.extend(later.intact.into_values().map(|list| (list, 0)));
+        }
+        if !is_whole {
+            until_us = Some(sealed_us(point));
+        }
+        let notice = until_us.map(|it| {
+            format!(
+                "the location has the revocations of tokens only up to {}: repeat any later ones",
+                time(it)
+            )
+        });
+        Ok(SavedRevocations { lists, notice })
+    }
+
+    async fn newest_lists(&self, first: Lineage) -> Result<NewestLists, BackupError> {
+        let listed = self.list_revocations().await?.split_off(&first);
+        let mut lists = NewestLists { intact: BTreeMap::new(), is_whole: !listed.is_empty() };
+        for (lineage, versions) in listed {
+            for (_, path) in versions.iter().rev() {
+                let contents = match self.get(path).await {
+                    Err(error) if error.is_refusal() => None,
+                    read => read?,
+                };
+                if let Some(list) = contents.filter(|it| path.as_ref().ends_with(&name_digest(it)))
+                {
+                    lists.intact.insert(lineage, list);
+                    break;
+                }
+                lists.is_whole = false;
+            }
+        }
+        Ok(lists)
+    }
+
+    pub(crate) async fn delete_revocations(&self) -> Result<(), BackupError> {
+        for (_, path) in self.list_revocations().await?.into_values().flatten() {
+            self.delete(&path).await?;
+        }
+        Ok(())
+    }
+
+    /// `None`: a continuous backup keeps them current.
+    async fn revocations_known_until(
+        &self,
+        point: &Manifest,
+        now_us: u64,
+    ) -> Result<Option<u64>, BackupError> {
+        let newest = self.newest_point().await?;
+        let is_increment = newest.as_ref().is_some_and(|it| it.is_increment);
+        // Release 0.2.4 saves neither times nor revocations.
+        let Some(newest) =
+            newest.and_then(|it| it.manifest).filter(|it| it.times.sealed_us.is_some())
+        else {
+            return Ok(Some(sealed_us(point)));
+        };
+        let confirmed_us = self.unchanged_until(&newest.id_prefix()).await?;
+        let until_us = newest.created_us.max(confirmed_us.unwrap_or(0));
+        let is_continuous = is_increment || confirmed_us.is_some();
+        let is_recent =
+            now_us.saturating_sub(until_us) / 1_000 <= StandbyStatus::SOURCE_SILENCE_MS_MAX;
+        Ok((!is_continuous || !is_recent).then_some(until_us))
+    }
+
+    /// The versions of each lineage, in ascending order.
+    async fn list_revocations(&self) -> Result<BTreeMap<Lineage, Vec<(u64, Path)>>, BackupError> {
+        let folder = self.revocations_path();
+        let mut listed: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        for name in self.names(&folder, "the revocations cannot be listed").await?.into_keys() {
+            let numbers: Vec<u64> =
+                name.split('-').take(3).map_while(|it| it.parse().ok()).collect();
+            if let [generation, epoch, version] = numbers[..] {
+                listed
+                    .entry(Lineage { generation, epoch })
+                    .or_default()
+                    .push((version, folder.clone().join(name)));
+            }
+        }
+        Ok(listed)
+    }
+
+    fn revocations_path(&self) -> Path {
+        self.path.clone().join(REVOCATIONS)
+    }
+}
+
+/// A point has all revocations up to this time.
+fn sealed_us(point: &Manifest) -> u64 {
+    point.times.sealed_us.unwrap_or(point.last_event_us)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use object_store::memory::InMemory;
+
+    use crate::manifest::tests::manifest;
+    use crate::{Promotion, Repository, Stage};
+
+    #[tokio::test]
+    async fn newest_intact_list_of_each_lineage_is_read() {
+        let folder = Repository::of(Arc::new(InMemory::new())).folder("c");
+        let point = manifest(1, 1);
+        for (epoch, version) in [(0, 11), (1, 1), (1, 2), (1, 3), (1, 10), (1, 4), (2, 0), (2, 5)] {
+            let lineage = crate::Lineage { generation: 0, epoch };
+            folder.write_revocations(lineage, version.into(), vec![version]).await.unwrap();
+        }
+        let read = async || {
+            let lists = folder.read_revocations(&point, 0).await.unwrap().lists;
+            lists
+                .into_iter()
+                .map(|(contents, known_below)| (contents[0], known_below))
+                .collect::<Vec<_>>()
+        };
+        assert_eq!(read().await, [(10, point.position), (5, 0)]);
+
+        let versions = folder.list_revocations().await.unwrap().remove(&point.lineage()).unwrap();
+        assert!(versions.iter().map(|it| it.0).eq([3, 4, 10]));
+        folder.put(&versions[2].1, vec![11]).await.unwrap();
+        assert_eq!(read().await, [(4, point.position), (5, 0)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn lists_of_all_successors_are_added() {
+        let repository = Repository::of(Arc::new(InMemory::new()));
+        let point = manifest(1, 1);
+        // A take-over has opened the first store again, and it has replaced the third one.
+        for (list, id, successor) in [(1, "a", "b"), (2, "b", "c"), (3, "c", "a")] {
+            let folder = repository.folder(id);
+            folder.write_revocations(point.lineage(), 1, vec![list]).await.unwrap();
+            let promotion = Promotion {
+                cluster_id: successor.to_owned(),
+                volume_id: String::new(),
+                node_name: String::new(),
+                stage: Stage::Final,
+                position: None,
+            };
+            folder.announce(0, &promotion, false).await.unwrap();
+        }
+        let lists = repository.folder("a").read_revocations(&point, 0).await.unwrap().lists;
+        let read: Vec<_> =
+            lists.iter().map(|(list, known_below)| (list[0], *known_below)).collect();
+        assert_eq!(read, [(1, point.position), (2, 0), (3, 0)]);
+    }
+}

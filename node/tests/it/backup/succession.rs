@@ -1,0 +1,158 @@
+//! Exactly one store serves after a promotion, and the successor takes over the duties of its source.
+
+use std::fs;
+
+use http::{Method, StatusCode};
+use reckon_testkit::{
+    NodeProcess, RequestFault, S3Server, Store, copy_folder, eventually, reckon, reckon_fails,
+    reckon_notices, sorted_entries,
+};
+
+use super::standby::{PROMOTE, request_promotion, wait_until_closed};
+use super::support::{BackupFolder, append, back_up, read_everything};
+use super::uploads::{
+    QUIET_TIME_VARIABLE, SHORT_QUIET_TIME_MS, append_and_upload, followed, loss_nonce, prepare,
+    start, start_following, uploaded, wait_for_standby, wait_for_status,
+};
+
+/// A source and its standby, which soon offers a loss. Both have their archives at the location.
+async fn start_pair(url: &str, server: Option<&S3Server>) -> [Store; 2] {
+    let [mut source, mut standby] = [prepare(1, url), prepare(1, "")];
+    for store in [&mut source, &mut standby] {
+        store.nodes[0].set(&format!("archive.url={url}"));
+    }
+    server.inspect(|server| server.configure(&mut source.nodes[0]));
+    start(&mut source).await;
+    standby.nodes[0].set_variable(QUIET_TIME_VARIABLE, SHORT_QUIET_TIME_MS);
+    let standby = start_following(standby, (url, server), "successor").await;
+    followed(&standby.nodes[0], append_and_upload(&source.nodes[0], "kept").await).await;
+    [source, standby]
+}
+
+async fn switch_to(standby: &Store) {
+    request_promotion(&standby.nodes[0], true).await;
+    standby.ready().await;
+}
+
+fn refuse_increments(server: &S3Server) {
+    server.inject(|request| {
+        let is_upload =
+            request.method == Method::PUT && request.uri.path().contains("/increments/");
+        is_upload.then_some(RequestFault::Answer(StatusCode::FORBIDDEN))
+    });
+}
+
+async fn expect_successor(node: &NodeProcess) {
+    wait_until_closed(node).await;
+    eventually("the refusal names the successor", || async {
+        let refusal = read_everything(node).await.expect_err("the store is closed");
+        refusal.message().ends_with("use the store successor").then_some(())
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn source_serves_until_it_can_upload() {
+    let Some(server) = S3Server::start().await else { return };
+    let [source, standby] = start_pair(&S3Server::url(), Some(&server)).await;
+    let (old, new) = (&source.nodes[0], &standby.nodes[0]);
+    // The source is idle, so only its rehearsal can find this.
+    refuse_increments(&server);
+    request_promotion(new, true).await;
+    wait_for_status(old, |it| it.error.contains("403")).await;
+    wait_for_standby(new, |it| it.promotion.as_ref().is_some_and(|it| !it.loss_nonce.is_empty()))
+        .await;
+    append(old, "meanwhile").await;
+    let events = read_everything(old).await.expect("a read");
+
+    server.release();
+    standby.ready().await;
+    assert!(read_everything(new).await.expect("a read") == events);
+    expect_successor(old).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn tidying_spares_lost_events_until_told() {
+    let Some(server) = S3Server::start().await else { return };
+    let url = S3Server::url();
+    let [source, standby] = start_pair(&url, Some(&server)).await;
+    let (old, new) = (&source.nodes[0], &standby.nodes[0]);
+    refuse_increments(&server);
+    let last = append(old, "lost").await.last_position;
+    let offer = reckon_fails(new, &PROMOTE);
+    reckon(new, &["standby", "promote", "--approve-loss", loss_nonce(&offer)]);
+    expect_successor(old).await;
+
+    server.release();
+    uploaded(old).await;
+    back_up(new, &url).await.expect("a backup");
+    let refusal = reckon_fails(new, &["backup", "tidy", "--to", &url]);
+    assert!(refusal.contains(&format!("to {last}, which the promotion has lost")), "{refusal}");
+    reckon(new, &["backup", "tidy", "--to", &url, "--discard-lost-events"]);
+    let refusal = back_up(old, &url).await.expect_err("the location is tidied");
+    assert!(refusal.message().contains("successor has replaced"), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn copy_of_source_closes_after_any_tidying() {
+    let folder = BackupFolder::new();
+    let url = folder.url();
+    let [mut source, standby] = start_pair(&url, None).await;
+    let old_folder = folder.store_folder();
+    reckon(&source.nodes[0], &["key", "encrypt", "--prefix", "user-"]);
+    append_and_upload(&source.nodes[0], "user-1").await;
+    let saved = source.nodes[0].data.with_extension("saved");
+    assert!(source.nodes[0].terminate());
+    copy_folder(&source.nodes[0].data, &saved);
+    start(&mut source).await;
+    switch_to(&standby).await;
+
+    let (old, new) = (&mut source.nodes[0], &standby.nodes[0]);
+    let tidy = ["backup", "tidy", "--to", &url, "--output", "json"];
+    assert!(reckon_fails(new, &tidy).contains("a backup of its own"));
+    back_up(new, &url).await.expect("a backup");
+    assert!(
+        reckon_fails(new, &[&tidy[..], &["--cluster-id", "successor"]].concat())
+            .contains("no promotion")
+    );
+    assert_eq!(reckon(new, &[&tidy[..], &["--dry-run"]].concat()), reckon(new, &tidy));
+    for emptied in
+        ["manifests", "files", "increments/0000-000001-0000000", "key-pages/0000-000001/000000"]
+    {
+        assert!(sorted_entries(&old_folder.join(emptied)).is_empty(), "{emptied}");
+    }
+
+    // The manual of release 0.2.4 has ordered the second way.
+    for deletes_folder in [false, true] {
+        old.kill();
+        fs::remove_dir_all(&old.data).expect("a folder");
+        copy_folder(&saved, &old.data);
+        if deletes_folder {
+            fs::remove_dir_all(&old_folder).expect("a folder");
+        }
+        old.start();
+        expect_successor(old).await;
+    }
+    reckon(old, &["backup", "take-over", "--to", &url]);
+    append_and_upload(old, "opened").await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn successor_deletes_archives_or_says_why_not() {
+    let Some(server) = S3Server::start().await else { return };
+    let url = S3Server::url();
+    let [source, standby] = start_pair(&url, Some(&server)).await;
+    let (old, new) = (&source.nodes[0], &standby.nodes[0]);
+    for before in ["1", "2", "3"] {
+        reckon(old, &["scavenge", "kept", "--before", before, "--without-snapshot", "--archive"]);
+    }
+    switch_to(&standby).await;
+    let delete = |before| reckon_notices(new, &["archive", "delete", "kept", "--before", before]);
+    assert_eq!(delete("1"), "");
+    assert_eq!(server.archive_objects(1).len(), 2);
+
+    server.deny(&["s3:DeleteObject"], "*");
+    assert!(delete("2").contains("until the leader can delete"));
+    reckon(old, &["backup", "take-over", "--to", &url]);
+    assert!(delete("3").contains("may still read them"));
+}
