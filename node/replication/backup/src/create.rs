@@ -18,6 +18,7 @@ use crate::manifest::{
     FORMAT_VERSION, File, FirstChange, FirstEvent, LastLog, Manifest, Times, state_of,
 };
 use crate::repository::Folder;
+use crate::revocations::RevocationList;
 use crate::upload::{Contents, upload};
 use crate::verify::{Thoroughness, verify_files};
 
@@ -57,12 +58,17 @@ pub async fn create(
     folder: &Folder,
     source: &Source,
     pin: Pin,
+    revocations: RevocationList,
     job: &mut Job,
 ) -> Result<Created, BackupError> {
     let checkpoint = pin.checkpoint().cloned().ok_or(BackupError::Empty)?;
     let volume_id = source.store.volume_id().to_string();
     let lock = Lock::acquire(folder, &volume_id, lock::BACKUP, job).await?;
-    let created = write(folder, source, &checkpoint, &lock, job).await;
+    let created = async {
+        folder.write_revocations(source.keys.lineage, revocations).await?;
+        write(folder, source, &checkpoint, &lock, job).await
+    }
+    .await;
     drop(pin);
     lock.release(created).await
 }

@@ -53,6 +53,6 @@ pub use promotion::{Promotion, Replacement, SignOfLife, Stage};
 pub use prune::{Removed, delete, prune, tidy};
 pub use repository::{Folder, Repository};
 pub use restore::{check_fetch, check_point, fetch};
-pub use revocations::SavedRevocations;
+pub use revocations::{RevocationList, SavedRevocations};
 pub use select::{Point, Selection, choose, choose_intact};
 pub use verify::{Thoroughness, verify};

@@ -20,6 +20,14 @@ use crate::timeline::time;
 
 const REVOCATIONS: &str = "revocations";
 
+/// The revocations in force in a store.
+#[derive(Debug)]
+pub struct RevocationList {
+    /// Grows with each change within a lineage.
+    pub version: u64,
+    pub contents: Vec<u8>,
+}
+
 /// The revocations that a folder has for the restore of a point.
 #[derive(Debug, Clone, Default)]
 pub struct SavedRevocations {
@@ -43,13 +51,13 @@ impl Folder {
         Ok(self.list_revocations().await?.get(&lineage).and_then(|it| it.last()).map(|it| it.0))
     }
 
-    /// `version` grows with each change within a lineage.
+    /// Must precede each point.
     pub async fn write_revocations(
         &self,
         lineage: Lineage,
-        version: u64,
-        contents: Vec<u8>,
+        list: RevocationList,
     ) -> Result<(), BackupError> {
+        let RevocationList { version, contents } = list;
         let Lineage { generation, epoch } = lineage;
         let name = format!("{generation:04}-{epoch:06}-{version:012}-{}", name_digest(&contents));
         let path = self.revocations_path().join(name);
@@ -183,7 +191,7 @@ mod tests {
     use object_store::memory::InMemory;
 
     use crate::manifest::tests::manifest;
-    use crate::{Promotion, Repository, Stage};
+    use crate::{Promotion, Repository, RevocationList, Stage};
 
     #[tokio::test]
     async fn newest_intact_list_of_each_lineage_is_read() {
@@ -191,7 +199,8 @@ mod tests {
         let point = manifest(1, 1);
         for (epoch, version) in [(0, 11), (1, 1), (1, 2), (1, 3), (1, 10), (1, 4), (2, 0), (2, 5)] {
             let lineage = crate::Lineage { generation: 0, epoch };
-            folder.write_revocations(lineage, version.into(), vec![version]).await.unwrap();
+            let list = RevocationList { version: version.into(), contents: vec![version] };
+            folder.write_revocations(lineage, list).await.unwrap();
         }
         let read = async || {
             let lists = folder.read_revocations(&point, 0).await.unwrap().lists;
@@ -215,7 +224,8 @@ mod tests {
         // A take-over has opened the first store again, and it has replaced the third one.
         for (list, id, successor) in [(1, "a", "b"), (2, "b", "c"), (3, "c", "a")] {
             let folder = repository.folder(id);
-            folder.write_revocations(point.lineage(), 1, vec![list]).await.unwrap();
+            let list = RevocationList { version: 1, contents: vec![list] };
+            folder.write_revocations(point.lineage(), list).await.unwrap();
             let promotion = Promotion {
                 cluster_id: successor.to_owned(),
                 volume_id: String::new(),

@@ -100,6 +100,7 @@ async fn choose_by_ids(folder: &Folder, point: &Point) -> Result<Selection, Back
     let mut ids = folder.ids().await?;
     // The newest backup that may be the right one, but has a damaged manifest.
     let mut passed = None;
+    let mut lowest_position = u64::MAX;
     for index in (0..ids.len()).rev() {
         let id = ids[index].clone();
         if matches!(point, Point::Id(wanted) if state_of(&id) > state_of(wanted)) {
@@ -114,6 +115,7 @@ async fn choose_by_ids(folder: &Folder, point: &Point) -> Result<Selection, Back
             read => read?,
         };
         if !point.includes(backup.position) {
+            lowest_position = lowest_position.min(backup.position);
             // The later backups of its lineage are too late as well.
             passed.take_if(|(id, _)| state_of(id).is_some_and(|it| it.0 == backup.lineage()));
             continue;
@@ -134,7 +136,9 @@ async fn choose_by_ids(folder: &Folder, point: &Point) -> Result<Selection, Back
     Err(BackupError::NotFound(match point {
         _ if ids.is_empty() => return Err(no_backups(folder).await),
         Point::Id(id) => format!("there is no backup before the increment {id}"),
-        _ => "all backups have events after the requested point".to_owned(),
+        _ => format!(
+            "all backups have events after the requested point: the earliest one ends at position {lowest_position}"
+        ),
     }))
 }
 

@@ -245,8 +245,7 @@ impl Continuous {
             if written_at.is_none() {
                 uploader.repair_keys().await?;
             }
-            let target = (uploader.folder(), uploader.lineage());
-            revoked = revocations::save(&self.member.reader(), target, revoked, clock()).await?;
+            revoked = revocations::save(&self.member.reader(), &uploader, revoked, clock()).await?;
             if !digests.is_empty() {
                 let bytes = uploader.add((&checkpoint, &sealed), &digests, clock(), job).await?;
                 self.service.metrics.backups().count_increment(bytes);

@@ -207,9 +207,8 @@ impl BackupsService {
             let source = Source { created_us, ..source };
             self.run_job(request.url, told, move |repository, mut job| async move {
                 let folder = repository.folder(&source.identity.cluster_id);
-                revocations::save(&source.keys.reader, (&folder, lineage), None, created_us)
-                    .await?;
-                backup::create(&folder, &source, pin, &mut job).await
+                let revocations = revocations::list(&source.keys.reader, created_us)?;
+                backup::create(&folder, &source, pin, revocations, &mut job).await
             })
             .await
         }

@@ -1,28 +1,30 @@
 //! Carries revocations through a backup location, so that a restore gives no revoked key its rights back.
 
 use bytes::Bytes;
-use reckon_backup::{BackupError, Folder, Lineage, Selection};
+use reckon_backup::{BackupError, Folder, RevocationList, Selection, Uploader};
 use reckon_engine::engine::StateReader;
 use reckon_member::node::Node;
 use reckon_requests::revocations::LoadError;
 use reckon_requests::revocations::saved::{self, Inherited};
 
-/// Must precede each point. Returns the version at the location, and writes nothing if that is `known` already.
+pub(super) fn list(store: &StateReader, now_us: u64) -> Result<RevocationList, BackupError> {
+    let (version, contents) = saved::encode(store, now_us).map_err(unreadable)?;
+    Ok(RevocationList { version, contents })
+}
+
+/// Precedes each increment. Returns the version at the location, and writes nothing if that is `known` already.
 pub(super) async fn save(
     store: &StateReader,
-    (folder, lineage): (&Folder, Lineage),
+    uploader: &Uploader,
     known: Option<u64>,
     now_us: u64,
 ) -> Result<Option<u64>, BackupError> {
-    let unreadable = |error| match error {
-        LoadError::Read(error) => error.into(),
-        other => damaged(&other),
-    };
     if known >= Some(saved::version(store).map_err(unreadable)?) {
         return Ok(known);
     }
-    let (version, contents) = saved::encode(store, now_us).map_err(unreadable)?;
-    folder.write_revocations(lineage, version, contents).await?;
+    let list = list(store, now_us)?;
+    let version = list.version;
+    uploader.folder().write_revocations(uploader.lineage(), list).await?;
     Ok(Some(version))
 }
 
@@ -46,6 +48,13 @@ pub(super) async fn inherit(
         ));
     }
     Ok(group)
+}
+
+fn unreadable(error: LoadError) -> BackupError {
+    match error {
+        LoadError::Read(error) => error.into(),
+        other => damaged(&other),
+    }
 }
 
 fn damaged(error: &dyn std::error::Error) -> BackupError {

@@ -2,7 +2,8 @@
 
 use reckon_api::v1;
 use reckon_backup::{
-    self as backup, BackupError, Folder, Point, Removed, Replacement, Stage, Thoroughness,
+    self as backup, BackupError, Folder, Job, Point, Removed, Replacement, Repository, Stage,
+    Thoroughness,
 };
 use reckon_raft::Member;
 use tokio::sync::watch;
@@ -27,23 +28,29 @@ impl BackupsService {
         let has_own_backup = self.check_own_backup(&member, &url).await;
         let own_id = member.identity().cluster_id.clone();
         let volume_id = self.node.volume_id();
-        let tidying = self.run_job(url, watch::Sender::default(), move |repository, job| async move {
+        let is_own = move |id: &str| id == own_id || succession.has_replaced(id);
+        let tidying = move |repository: Repository, job: Job| async move {
             let folder = repository.folder(&cluster_id);
-            let is_by_this_store = |it: &Replacement| {
-                it.promotion.cluster_id == own_id || succession.has_replaced(&it.promotion.cluster_id)
-            };
-            let Some(replacement) = folder.replacement().await?.filter(is_by_this_store) else {
-                let what = format!("is {cluster_id}, but the location has no promotion by which this store has replaced it");
+            let replacement = folder.replacement().await?;
+            let Some(replacement) = replacement.filter(|it| is_own(&it.promotion.cluster_id))
+            else {
+                let what = format!(
+                    "is {cluster_id}, but the location has no promotion by which this store has replaced it"
+                );
                 return Ok(Err(invalid("cluster_id", &what)));
             };
             if let Err(refusal) = has_own_backup {
                 return Ok(Err(refusal));
             }
-            if !discard_lost_events && let Some(loss) = describe_loss(&folder, &replacement).await? {
-                let what = format!("is needed: the backups of {cluster_id} {loss}; restore and export these first");
+            if !discard_lost_events && let Some(loss) = describe_loss(&folder, &replacement).await?
+            {
+                let what = format!(
+                    "is needed: the backups of {cluster_id} {loss}; restore and export these first"
+                );
                 return Ok(Err(invalid("discard_lost_events", &what)));
             }
-            let Removed { ids, files, bytes, .. } = backup::tidy(&folder, &volume_id, &replacement, dry_run, &job).await?;
+            let Removed { ids, files, bytes, .. } =
+                backup::tidy(&folder, &volume_id, &replacement, dry_run, &job).await?;
             Ok(Ok(v1::TidyBackupsResponse {
                 cluster_id,
                 removed: ids,
@@ -51,8 +58,8 @@ impl BackupsService {
                 removed_bytes: bytes,
                 has_versions: folder.has_versions(),
             }))
-        });
-        tidying.await?
+        };
+        self.run_job(url, watch::Sender::default(), tidying).await?
     }
 
     /// Verifies the newest point of this store, at the location of its continuous backup or else at `url`.
