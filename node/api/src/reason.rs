@@ -168,7 +168,7 @@ reasons! {
     /// the request.
     Damaged = "DAMAGED", DataLoss;
     /// The backup repository refused a request or could not be reached, or the work was interrupted; no incomplete
-    /// backup is listed. With `lasting`, the node lacks a right, and a retry does not help.
+    /// backup is listed. With `lasting`, the bucket or a right is missing, and a retry does not help.
     BackupFailed = "BACKUP_FAILED", Unavailable;
     /// This node is already working on a backup, or another node is working on the same backups.
     BackupBusy = "BACKUP_BUSY", Unavailable;

@@ -82,7 +82,7 @@ impl Erase {
         }
         if answer.restored {
             output
-                .line("this store was restored from another one, whose backups keep their keys")?;
+                .line("this store was restored from another one, whose backups keep their keys until they are deleted")?;
         }
         Ok(())
     }

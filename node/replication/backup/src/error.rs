@@ -201,8 +201,12 @@ impl BackupError {
         self.lacks_right() || self.has_cause("409 Conflict")
     }
 
-    /// Whether the credentials of the node do not permit the request.
-    pub fn lacks_right(&self) -> bool {
+    /// Whether the request fails until a person corrects the URL or the rights.
+    pub fn is_misconfiguration(&self) -> bool {
+        self.lacks_right() || self.has_cause("NoSuchBucket")
+    }
+
+    fn lacks_right(&self) -> bool {
         self.has_cause("403 Forbidden") || self.has_cause("Permission denied")
     }
 

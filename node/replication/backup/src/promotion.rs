@@ -8,6 +8,8 @@
 //!
 //! Each generation has at most one promotion. So a take-over cancels it, without a deletion.
 
+use std::collections::BTreeSet;
+
 use futures::try_join;
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
@@ -103,15 +105,29 @@ impl Folder {
         (promotion.stage > Stage::Planned).then_some(promotion.cluster_id)
     }
 
-    /// The folders in this repository of the store that has replaced this one, of its successor, and so on.
-    pub(crate) async fn successors(&self) -> Vec<Self> {
-        let mut line = vec![self.clone()];
-        while let Some(id) = line[line.len() - 1].successor().await
-            && line.iter().all(|folder| folder.cluster_id() != id)
-        {
-            line.push(self.repository().folder(&id));
+    /// The ids of the stores that have replaced this one from a generation on, also if a take-over has opened it again.
+    pub async fn successors_since(&self, first_generation: u64) -> BTreeSet<String> {
+        let mut ids = BTreeSet::from_iter(self.successor().await);
+        let current = self.generation().await.ok().flatten().unwrap_or(0);
+        for generation in first_generation..current {
+            let promotion = self.promotion(generation).await.ok().flatten();
+            ids.extend(promotion.filter(|it| it.stage > Stage::Planned).map(|it| it.cluster_id));
         }
-        line.split_off(1)
+        ids
+    }
+
+    /// The folders of those stores in this repository, of their successors, and so on.
+    pub(crate) async fn later_folders(&self, first_generation: u64) -> Vec<Self> {
+        let mut folders: Vec<Self> = Vec::new();
+        let mut ids = self.successors_since(first_generation).await;
+        while let Some(id) = ids.pop_first() {
+            if folders.iter().chain([self]).all(|known| known.cluster_id() != id) {
+                let folder = self.repository().folder(&id);
+                ids.append(&mut folder.successors_since(0).await);
+                folders.push(folder);
+            }
+        }
+        folders
     }
 
     /// Whether a successor has deleted the backups, so that the store may add nothing.

@@ -84,35 +84,58 @@ impl Folder {
     ) -> Result<SavedRevocations, BackupError> {
         // Before the lists, which precede each point.
         let mut until_us = self.revocations_known_until(point, now_us).await?;
-        let NewestLists { intact, mut is_whole } = self.newest_lists(point.lineage()).await?;
+        let NewestLists { intact, is_whole } = self.newest_lists(point.lineage()).await?;
         let known_below = |lineage| if lineage == point.lineage() { point.position } else { 0 };
         let mut lists: Vec<_> =
             intact.into_iter().map(|(lineage, list)| (list, known_below(lineage))).collect();
-        for successor in self.successors().await {
-            let later_until_us = successor.revocations_known_until(point, now_us).await;
-            until_us = later_until_us.unwrap_or(Some(sealed_us(point)));
-            // The rights of a node may end at its source's folder.
-            let later = successor.newest_lists(Lineage::default()).await.unwrap_or_default();
-            is_whole &= later.is_whole;
+        let mut is_readable = is_whole;
+        for folder in self.later_folders(point.generation).await {
+            // Its successor has inherited its revocations.
+            if folder.is_tidied().await {
+                continue;
+            }
+            // The rights of a node may end at the folder of its source.
+            let known_us = folder.revocations_known_until(point, now_us).await;
+            let known_us = known_us.unwrap_or(Some(sealed_us(point)));
+            until_us = until_us.into_iter().chain(known_us).min();
+            let later = folder.newest_lists(Lineage::default()).await.unwrap_or_default();
+            is_readable &= later.is_whole;
             lists.extend(later.intact.into_values().map(|list| (list, 0)));
         }
-        if !is_whole {
+        let cause = if !is_readable && has_list(point) {
+            "a list is missing or unreadable, so "
+        } else {
+            ""
+        };
+        if !is_readable {
             until_us = Some(sealed_us(point));
         }
         let notice = until_us.map(|it| {
             format!(
-                "the location has the revocations of tokens only up to {}: repeat any later ones",
+                "{cause}the location has the revocations of tokens only up to {}: repeat any later ones",
                 time(it)
             )
         });
         Ok(SavedRevocations { lists, notice })
     }
 
+    /// Fails if a restore of the point would lack revocations because of damage.
+    pub(crate) async fn verify_revocations(&self, point: &Manifest) -> Result<(), BackupError> {
+        let is_whole = async || self.newest_lists(point.lineage()).await.map(|it| it.is_whole);
+        // The leader may replace the listed versions before they are read.
+        if !has_list(point) || is_whole().await? || is_whole().await? {
+            return Ok(());
+        }
+        let what = "its newest list is missing or has other contents";
+        Err(BackupError::damaged(self.revocations_path().as_ref(), what))
+    }
+
     async fn newest_lists(&self, first: Lineage) -> Result<NewestLists, BackupError> {
         let listed = self.list_revocations().await?.split_off(&first);
         let mut lists = NewestLists { intact: BTreeMap::new(), is_whole: !listed.is_empty() };
         for (lineage, versions) in listed {
-            for (_, path) in versions.iter().rev() {
+            let mut intact_version = None;
+            for (version, path) in versions.iter().rev() {
                 let contents = match self.get(path).await {
                     Err(error) if error.is_refusal() => None,
                     read => read?,
@@ -120,10 +143,11 @@ impl Folder {
                 if let Some(list) = contents.filter(|it| path.as_ref().ends_with(&name_digest(it)))
                 {
                     lists.intact.insert(lineage, list);
+                    intact_version = Some(*version);
                     break;
                 }
-                lists.is_whole = false;
             }
+            lists.is_whole &= intact_version == versions.last().map(|newest| newest.0);
         }
         Ok(lists)
     }
@@ -135,18 +159,18 @@ impl Folder {
         Ok(())
     }
 
-    /// `None`: a continuous backup keeps them current.
+    /// `None`: a continuous backup keeps them current, or a successor has continued them.
     async fn revocations_known_until(
         &self,
         point: &Manifest,
         now_us: u64,
     ) -> Result<Option<u64>, BackupError> {
+        if self.successor().await.is_some() {
+            return Ok(None);
+        }
         let newest = self.newest_point().await?;
         let is_increment = newest.as_ref().is_some_and(|it| it.is_increment);
-        // Release 0.2.4 saves neither times nor revocations.
-        let Some(newest) =
-            newest.and_then(|it| it.manifest).filter(|it| it.times.sealed_us.is_some())
-        else {
+        let Some(newest) = newest.and_then(|it| it.manifest).filter(has_list) else {
             return Ok(Some(sealed_us(point)));
         };
         let confirmed_us = self.unchanged_until(&newest.id_prefix()).await?;
@@ -179,6 +203,11 @@ impl Folder {
     }
 }
 
+/// Whether a list has preceded the point. Release 0.2.4 saves neither times nor revocations.
+const fn has_list(point: &Manifest) -> bool {
+    point.times.sealed_us.is_some()
+}
+
 /// A point has all revocations up to this time.
 fn sealed_us(point: &Manifest) -> u64 {
     point.times.sealed_us.unwrap_or(point.last_event_us)
@@ -189,6 +218,7 @@ mod tests {
     use std::sync::Arc;
 
     use object_store::memory::InMemory;
+    use reckon_engine::engine::Incarnation;
 
     use crate::manifest::tests::manifest;
     use crate::{Promotion, Repository, RevocationList, Stage};
@@ -196,7 +226,10 @@ mod tests {
     #[tokio::test]
     async fn newest_intact_list_of_each_lineage_is_read() {
         let folder = Repository::of(Arc::new(InMemory::new())).folder("c");
-        let point = manifest(1, 1);
+        let mut point = manifest(1, 1);
+        folder.verify_revocations(&point).await.unwrap();
+        point.times.sealed_us = Some(1);
+        folder.verify_revocations(&point).await.unwrap_err();
         for (epoch, version) in [(0, 11), (1, 1), (1, 2), (1, 3), (1, 10), (1, 4), (2, 0), (2, 5)] {
             let lineage = crate::Lineage { generation: 0, epoch };
             let list = RevocationList { version: version.into(), contents: vec![version] };
@@ -213,17 +246,23 @@ mod tests {
 
         let versions = folder.list_revocations().await.unwrap().remove(&point.lineage()).unwrap();
         assert!(versions.iter().map(|it| it.0).eq([3, 4, 10]));
+        folder.verify_revocations(&point).await.unwrap();
         folder.put(&versions[2].1, vec![11]).await.unwrap();
         assert_eq!(read().await, [(4, point.position), (5, 0)]);
+        folder.verify_revocations(&point).await.unwrap_err();
+
+        let repaired = RevocationList { version: 10, contents: vec![12] };
+        folder.write_revocations(point.lineage(), repaired).await.unwrap();
+        folder.verify_revocations(&point).await.unwrap();
     }
 
     #[tokio::test(start_paused = true)]
     async fn lists_of_all_successors_are_added() {
         let repository = Repository::of(Arc::new(InMemory::new()));
         let point = manifest(1, 1);
-        // A take-over has opened the first store again, and it has replaced the third one.
         for (list, id, successor) in [(1, "a", "b"), (2, "b", "c"), (3, "c", "a")] {
             let folder = repository.folder(id);
+            folder.claim(None).await.unwrap();
             let list = RevocationList { version: 1, contents: vec![list] };
             folder.write_revocations(point.lineage(), list).await.unwrap();
             let promotion = Promotion {
@@ -235,6 +274,8 @@ mod tests {
             };
             folder.announce(0, &promotion, false).await.unwrap();
         }
+        let reopened = Incarnation { id: 1, is_copy: false };
+        repository.folder("a").take_over(reopened).await.unwrap();
         let lists = repository.folder("a").read_revocations(&point, 0).await.unwrap().lists;
         let read: Vec<_> =
             lists.iter().map(|(list, known_below)| (list[0], *known_below)).collect();

@@ -159,8 +159,11 @@ impl<'a> Timeline<'a> {
                 ("has all events, but may lack other changes", next)
             }
         };
+        let is_broken = self.candidates[next].lineage == self.candidates[chosen].lineage
+            && self.candidates[next].first_seal > Some(self.candidates[next - 1].seal);
+        let loss = if is_broken { "; an increment before that one is missing" } else { "" };
         Ok(Some(format!(
-            "the point {what} from before {}: it is {}, and the next one is {}",
+            "the point {what} from before {}: it is {}, and the next one is {}{loss}",
             time(time_us),
             self.describe(chosen),
             self.describe(next)

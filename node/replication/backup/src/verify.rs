@@ -47,6 +47,7 @@ pub async fn verify(
         selection.add_increments(folder, checkpoint, Files::Verify(thoroughness), job).await?;
     }
     verify_keys(folder, selection, Some(keyring), store, job).await?;
+    folder.verify_revocations(&manifest).await?;
     Ok(manifest)
 }
 

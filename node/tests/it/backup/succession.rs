@@ -115,6 +115,13 @@ async fn copy_of_source_closes_after_any_tidying() {
         reckon_fails(new, &[&tidy[..], &["--cluster-id", "successor"]].concat())
             .contains("no promotion")
     );
+    for file in sorted_entries(&old_folder.with_file_name("successor").join("files")) {
+        let mut contents = fs::read(&file).expect("a file");
+        contents[0] ^= 1;
+        fs::write(file, contents).expect("damage");
+    }
+    assert!(reckon_fails(new, &tidy).contains("BACKUP_DAMAGED"));
+    back_up(new, &url).await.expect("a backup that repairs the files");
     assert_eq!(reckon(new, &[&tidy[..], &["--dry-run"]].concat()), reckon(new, &tidy));
     for emptied in
         ["manifests", "files", "increments/0000-000001-0000000", "key-pages/0000-000001/000000"]
@@ -133,7 +140,8 @@ async fn copy_of_source_closes_after_any_tidying() {
         old.start();
         expect_successor(old).await;
     }
-    reckon(old, &["backup", "take-over", "--to", &url]);
+    let notices = reckon_notices(old, &["backup", "take-over", "--to", &url]);
+    assert!(notices.contains("the store successor has replaced this one"), "{notices}");
     append_and_upload(old, "opened").await;
 }
 
@@ -155,4 +163,17 @@ async fn successor_deletes_archives_or_says_why_not() {
     assert!(delete("2").contains("until the leader can delete"));
     reckon(old, &["backup", "take-over", "--to", &url]);
     assert!(delete("3").contains("may still read them"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn source_reopens_after_its_archives_are_deleted() {
+    let folder = BackupFolder::new();
+    let url = folder.url();
+    let [source, standby] = start_pair(&url, None).await;
+    let (old, new) = (&source.nodes[0], &standby.nodes[0]);
+    reckon(old, &["scavenge", "kept", "--before", "1", "--without-snapshot", "--archive"]);
+    switch_to(&standby).await;
+    assert_eq!(reckon_notices(new, &["archive", "delete", "kept", "--all"]), "");
+    reckon(old, &["backup", "take-over", "--to", &url]);
+    append_and_upload(old, "opened").await;
 }

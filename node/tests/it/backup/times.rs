@@ -55,6 +55,27 @@ async fn later_change_of_a_subscription_is_undone() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn missing_increment_of_a_time_is_named() {
+    let folder = BackupFolder::new();
+    let (url, mut store) = (folder.url(), prepare(1, &folder.url()));
+    start(&mut store).await;
+    let node = &store.nodes[0];
+    let kept = append_and_upload(node, "a").await;
+    let earlier = increments(&folder);
+    append_and_upload(node, "a").await;
+    let time_us = now_us();
+    let lost: Vec<_> = increments(&folder).into_iter().filter(|it| !earlier.contains(it)).collect();
+    append_and_upload(node, "a").await;
+    drop(store);
+    lost.iter().try_for_each(fs::remove_file).expect("files");
+
+    let (position, notices) =
+        plan(&start_empty(None).await.nodes[0], &url, time_us).await.expect("a plan");
+    assert_eq!(position, kept);
+    assert!(notices[0].ends_with("an increment before that one is missing"), "{notices:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn time_in_an_outage_names_both_points() {
     let Some(server) = S3Server::start().await else { return };
     let (url, mut store) = (S3Server::url(), prepare(1, &S3Server::url()));

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use clap::Subcommand;
 use futures::StreamExt as _;
+use futures::future::join_all;
 use reckon_api::client::{Step, Steps};
 use reckon_api::v1::restore_request;
 use reckon_api::{Client, v1};
@@ -267,20 +268,7 @@ impl Backup {
                 if pruned.kept == 0 { output.notice(NO_BACKUPS) } else { Ok(()) }
             }
             Command::Tidy(tidy) => tidy.run(client, output).await,
-            Command::TakeOver { url } => {
-                output.confirmation.ask("take over the backups and archives of its original")?;
-                client
-                    .take_over_backups(v1::TakeOverRequest { url: url.clone().unwrap_or_default() })
-                    .await?;
-                if output.is_json() {
-                    return output.json(&serde_json::json!({"url": url}));
-                }
-                output.line(if url.is_some() {
-                    "this store owns the backups and archives"
-                } else {
-                    "this store owns the archives"
-                })
-            }
+            Command::TakeOver { url } => take_over(client, url, output).await,
         }
     }
 }
@@ -335,6 +323,35 @@ async fn wait_for_result<T>(mut steps: Steps<T>) -> Result<T, Failure> {
         }
     }
     Err(Failure::NoAnswer)
+}
+
+async fn take_over(
+    client: &Client,
+    url: Option<String>,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    output.confirmation.ask("take over the backups and archives of its original")?;
+    // The take-over needs no right to read the status.
+    let statuses = join_all(client.options().endpoints.iter().map(|it| client.status(it))).await;
+    let closed = statuses.into_iter().flatten().filter(|status| status.replaced);
+    let successor = closed.map(|status| status.successor).max();
+    client.take_over_backups(v1::TakeOverRequest { url: url.clone().unwrap_or_default() }).await?;
+    if let Some(id) = successor {
+        let successor =
+            if id.is_empty() { "a standby".to_owned() } else { format!("the store {id}") };
+        output.notice(&format!(
+            "{successor} has replaced this one, which now serves again without its events: stop it, or both accept \
+             appends, and repeat its erasures and revocations here"
+        ))?;
+    }
+    if output.is_json() {
+        return output.json(&serde_json::json!({"url": url}));
+    }
+    output.line(if url.is_some() {
+        "this store owns the backups and archives"
+    } else {
+        "this store owns the archives"
+    })
 }
 
 /// Formats the progress in whole percent, so that the line changes at most a hundred times.

@@ -36,6 +36,10 @@ impl Archiver {
         if !uses_archives {
             return Ok(());
         }
+        if member.is_replaced() {
+            // Its successor may have deleted all objects, and a closed store cannot change its index.
+            return self.repository().map(drop);
+        }
         self.within(Instant::now() + ARCHIVE_CALL_TIMEOUT, self.check_location(member)).await
     }
 

@@ -91,7 +91,7 @@ pub(super) fn job_error_status(error: &BackupError) -> Status {
         BackupError::OwnFile { file } => Reason::Damaged.status(message, [("file", file)]),
         BackupError::NoSpace { needed, available } => Reason::DiskFull
             .status(message, [("minimum", needed.to_string()), ("value", available.to_string())]),
-        BackupError::Repository { .. } if error.lacks_right() => {
+        BackupError::Repository { .. } if error.is_misconfiguration() => {
             Reason::BackupFailed.status(message, [LASTING])
         }
         BackupError::Repository { .. }

@@ -207,14 +207,19 @@ impl BackupsService {
 /// Selects a point, and says if the history continues in another store.
 async fn select(folder: &Folder, point: &Point) -> Result<Selection, BackupError> {
     let mut selection = backup::choose(folder, point).await?;
-    let Some(successor) = folder.successor().await else { return Ok(selection) };
-    let replaced = format!("the store {successor} has replaced the store {}", folder.cluster_id());
-    let state = (selection.manifest.lineage(), selection.manifest.seal);
-    if folder.newest_point().await?.is_some_and(|newest| newest.state == state) {
-        selection.notices.push(format!("{replaced}: later events are only in its backups"));
+    let Selection { manifest, notices, .. } = &mut selection;
+    let replaced_by =
+        |id: String| format!("the store {id} has replaced the store {}", folder.cluster_id());
+    let state = (manifest.lineage(), manifest.seal);
+    if let Some(id) = folder.successor().await
+        && folder.newest_point().await?.is_some_and(|newest| newest.state == state)
+    {
+        notices.push(format!("{}: later events are only in its backups", replaced_by(id)));
     }
-    if selection.manifest.needs_keys {
-        selection.notices.push(format!("{replaced}: repeat the erasures that it has made"));
+    if manifest.needs_keys {
+        for id in folder.successors_since(manifest.generation).await {
+            notices.push(format!("{}: repeat the erasures that it has made", replaced_by(id)));
+        }
     }
     Ok(selection)
 }

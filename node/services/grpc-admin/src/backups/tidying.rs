@@ -11,6 +11,15 @@ use tonic::Status;
 
 use super::{BackupsService, invalid};
 
+/// A request to delete the backups of a store.
+#[derive(Debug, Clone)]
+struct Tidying {
+    cluster_id: String,
+    /// Those of this store and of its predecessors.
+    own_ids: Vec<String>,
+    discard_lost_events: bool,
+}
+
 impl BackupsService {
     pub(super) async fn tidy_location(
         &self,
@@ -25,44 +34,36 @@ impl BackupsService {
         let cluster_id = cluster_id.ok_or_else(|| {
             invalid("cluster_id", "is needed: this node knows no store that its own has replaced")
         })?;
-        let has_own_backup = self.check_own_backup(&member, &url).await;
-        let own_id = member.identity().cluster_id.clone();
+        let predecessors = succession.predecessors.into_iter().map(|it| it.cluster_id);
+        let own_ids = predecessors.chain([member.identity().cluster_id.clone()]).collect();
+        let tidying = Tidying { cluster_id, own_ids, discard_lost_events };
+        // First the quick refusals. They are repeated, because the source may upload lost events meanwhile.
+        let early = tidying.clone();
+        let checking =
+            move |repository: Repository, _| async move { early.check(&repository).await };
+        self.run_job(url.clone(), watch::Sender::default(), checking).await??;
+        self.check_own_backup(&member, &url).await?;
         let volume_id = self.node.volume_id();
-        let is_own = move |id: &str| id == own_id || succession.has_replaced(id);
-        let tidying = move |repository: Repository, job: Job| async move {
-            let folder = repository.folder(&cluster_id);
-            let replacement = folder.replacement().await?;
-            let Some(replacement) = replacement.filter(|it| is_own(&it.promotion.cluster_id))
-            else {
-                let what = format!(
-                    "is {cluster_id}, but the location has no promotion by which this store has replaced it"
-                );
-                return Ok(Err(invalid("cluster_id", &what)));
+        let removing = move |repository: Repository, job: Job| async move {
+            let replacement = match tidying.check(&repository).await? {
+                Ok(replacement) => replacement,
+                Err(refusal) => return Ok(Err(refusal)),
             };
-            if let Err(refusal) = has_own_backup {
-                return Ok(Err(refusal));
-            }
-            if !discard_lost_events && let Some(loss) = describe_loss(&folder, &replacement).await?
-            {
-                let what = format!(
-                    "is needed: the backups of {cluster_id} {loss}; restore and export these first"
-                );
-                return Ok(Err(invalid("discard_lost_events", &what)));
-            }
+            let folder = repository.folder(&tidying.cluster_id);
             let Removed { ids, files, bytes, .. } =
                 backup::tidy(&folder, &volume_id, &replacement, dry_run, &job).await?;
             Ok(Ok(v1::TidyBackupsResponse {
-                cluster_id,
+                cluster_id: tidying.cluster_id,
                 removed: ids,
                 removed_files: files,
                 removed_bytes: bytes,
                 has_versions: folder.has_versions(),
             }))
         };
-        self.run_job(url, watch::Sender::default(), tidying).await?
+        self.run_job(url, watch::Sender::default(), removing).await?
     }
 
-    /// Verifies the newest point of this store, at the location of its continuous backup or else at `url`.
+    /// Reads the whole newest point of this store, at the location of its continuous backup or else at `url`.
     async fn check_own_backup(&self, member: &Member, url: &str) -> Result<(), Status> {
         let url = self.node.options().continuous_backup_url.as_deref().unwrap_or(url);
         self.own_lineage(member, url, false).await?;
@@ -81,12 +82,37 @@ impl BackupsService {
                     }
                     chosen => chosen?,
                 };
-                backup::verify(&folder, &newest, Thoroughness::Sizes, &keyring, None, &mut job)
+                backup::verify(&folder, &newest, Thoroughness::Contents, &keyring, None, &mut job)
                     .await
                     .map(drop)
             },
         )
         .await
+    }
+}
+
+impl Tidying {
+    /// Returns the promotion that permits it, or the refusal.
+    async fn check(
+        &self,
+        repository: &Repository,
+    ) -> Result<Result<Replacement, Status>, BackupError> {
+        let Self { cluster_id, own_ids, discard_lost_events } = self;
+        let folder = repository.folder(cluster_id);
+        let replacement = folder.replacement().await?;
+        let Some(replacement) = replacement.filter(|it| own_ids.contains(&it.promotion.cluster_id))
+        else {
+            let what =
+                format!("has no promotion by which this store has replaced the store {cluster_id}");
+            return Ok(Err(invalid("url", &what)));
+        };
+        if !discard_lost_events && let Some(loss) = describe_loss(&folder, &replacement).await? {
+            let what = format!(
+                "is needed: the backups of {cluster_id} {loss}; restore and export these first"
+            );
+            return Ok(Err(invalid("discard_lost_events", &what)));
+        }
+        Ok(Ok(replacement))
     }
 }
 
