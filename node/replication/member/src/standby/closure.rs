@@ -4,7 +4,7 @@
 //! In a planned switch the standby waits for that upload. So the leader first uploads an ordinary seal as a rehearsal,
 //! and serves until that succeeds.
 //!
-//! There is no lease. But after its start and after a pause, each node looks once before it serves, so a source that
+//! There is no lease. But after its start and after a pause, each node polls once before it serves, so a source that
 //! returns accepts no append.
 
 use std::convert::Infallible;
@@ -39,7 +39,7 @@ impl Node {
         self.shared
             .awake_at
             .lock()
-            .is_some_and(|at| at.elapsed() > limits::PROMOTION_LOOK_INTERVAL_MAX)
+            .is_some_and(|at| at.elapsed() > limits::PROMOTION_POLL_INTERVAL_MAX)
     }
 
     pub async fn wait_until_replaced(&self) {
@@ -55,7 +55,7 @@ impl Node {
 /// Never returns.
 pub(super) async fn run(node: Node, url: String) {
     loop {
-        // The answer to a look from before a pause would be outdated.
+        // The answer to a poll from before a pause would be outdated.
         tokio::select! {
             biased;
             () = wait_for_pause(&node) => node.shared.may_be_replaced.store(true, Ordering::SeqCst),
@@ -108,7 +108,7 @@ impl<'a> Watcher<'a> {
     async fn poll_regularly(mut self) -> Infallible {
         let node = self.node;
         let interval = node.options().member.checkpointer.backup_interval.unwrap_or_default();
-        let interval = interval.min(limits::PROMOTION_LOOK_INTERVAL_MAX);
+        let interval = interval.min(limits::PROMOTION_POLL_INTERVAL_MAX);
         let mut poll_at = Instant::now();
         let mut logged = None;
         loop {
@@ -121,7 +121,7 @@ impl<'a> Watcher<'a> {
                     "the store would not notice the promotion of a standby",
                 );
                 poll_at = began
-                    + if self.is_urgent() { limits::INCREMENT_RETRY_DELAYS[0] } else { interval };
+                    + if self.is_urgent() { limits::INCREMENT_RETRY_DELAY_MIN } else { interval };
             }
             sleep(limits::INCREMENT_LOOK_INTERVAL).await;
         }
@@ -155,7 +155,7 @@ impl<'a> Watcher<'a> {
         let was_open = !member.is_replaced();
         let read = {
             let mut reading = pin!(self.read(member));
-            if let Ok(read) = timeout(limits::PROMOTION_FIRST_LOOK_TIMEOUT, &mut reading).await {
+            if let Ok(read) = timeout(limits::PROMOTION_FIRST_POLL_TIMEOUT, &mut reading).await {
                 read
             } else {
                 may_be_replaced.fetch_and(was_urgent, Ordering::SeqCst);
@@ -178,7 +178,8 @@ impl<'a> Watcher<'a> {
         let folder = if let Some(folder) = &self.folder {
             folder
         } else {
-            let (node, url) = (self.node.clone(), self.url.to_owned());
+            let node = self.node.clone();
+            let url = self.url.to_owned();
             let repository = member.offload().run(move || node.open_location(&url)).await?;
             self.folder.insert(repository.folder(&member.identity().cluster_id))
         };

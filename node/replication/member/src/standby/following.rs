@@ -1,4 +1,4 @@
-//! Looks for new points, and checks early what a promotion will need.
+//! Polls for new points, and checks early what a promotion will need.
 
 use std::collections::BTreeSet;
 use std::convert::Infallible;
@@ -25,19 +25,21 @@ struct Checked {
 pub(super) async fn run(running: &Running) -> Infallible {
     let Running { node, follower, .. } = running;
     let mut requests = node.shared.standby.requests.subscribe();
-    let (mut job, mut checked, mut looks, mut pause) =
-        (running.job(), Checked::default(), 0_u64, Duration::ZERO);
+    let mut job = running.job();
+    let mut checked = Checked::default();
+    let mut polls = 0_u64;
+    let mut pause = Duration::ZERO;
     let mut installed = follower.installed.subscribe();
     let mut active_at = Instant::now();
     let mut is_idle = false;
     loop {
         let began = Instant::now();
-        let is_survey = looks.is_multiple_of(if is_idle {
+        let is_survey = polls.is_multiple_of(if is_idle {
             limits::IDLE_STANDBY_POLLS_PER_SURVEY
         } else {
-            limits::STANDBY_LOOKS_PER_SURVEY
+            limits::STANDBY_POLLS_PER_SURVEY
         });
-        let looking = async {
+        let polling = async {
             let is_current = !is_survey && follower.add_next(&mut job).await?;
             // A sign of life can announce a backup that only a survey finds.
             if is_current
@@ -52,7 +54,7 @@ pub(super) async fn run(running: &Running) -> Infallible {
             }
             Ok(())
         };
-        let error = looking.await.err();
+        let error = polling.await.err();
         node.report(|report| {
             if error.is_none() {
                 report.current_at = Some(began);
@@ -89,10 +91,11 @@ pub(super) async fn run(running: &Running) -> Infallible {
         pause = match &error {
             Some(error) => retry_delay(pause, error),
             None if is_idle => limits::IDLE_STANDBY_POLL_INTERVAL,
-            None => limits::STANDBY_LOOK_INTERVALS[usize::from(awaits_closure)],
+            None if awaits_closure => limits::PROMOTING_STANDBY_POLL_INTERVAL,
+            None => limits::STANDBY_POLL_INTERVAL,
         };
         let is_requested = timeout(pause, requests.changed()).await.is_ok();
-        looks = if is_requested || error.is_some() { 0 } else { looks + 1 };
+        polls = if is_requested || error.is_some() { 0 } else { polls + 1 };
     }
 }
 

@@ -67,9 +67,9 @@ enum Founder {
 /// What the task of a standby has found.
 #[derive(Debug, Default)]
 struct Report {
-    /// The beginning of the last look that has reached the newest point.
+    /// The beginning of the last poll that has reached the newest point.
     current_at: Option<Instant>,
-    /// The same for the looks that also find backups.
+    /// The same for the polls that also find backups.
     surveyed_at: Option<Instant>,
     /// When the task has begun.
     started_at: Option<Instant>,
@@ -170,7 +170,7 @@ impl Node {
         let asked_at = Instant::now();
         self.shared.standby.requests.send_replace(());
         while self.report(|it| it.checked_at < Some(asked_at))
-            && asked_at.elapsed() < limits::PROMOTION_FIRST_LOOK_TIMEOUT
+            && asked_at.elapsed() < limits::PROMOTION_FIRST_POLL_TIMEOUT
         {
             sleep(limits::INCREMENT_LOOK_INTERVAL).await;
         }
@@ -179,14 +179,14 @@ impl Node {
 
     pub fn standby_status(&self) -> Option<v1::StandbyStatus> {
         let Standby { url, from_cluster_id, cluster_id, promotion, .. } = self.standby()?;
-        let (point, progress) =
-            (Followed::of(self.store()), *self.shared.standby.progress.borrow());
+        let point = Followed::of(self.store());
+        let progress = *self.shared.standby.progress.borrow();
         let fetching = Some(progress).filter(|it| it.phase == Phase::Fetching).unwrap_or_default();
-        let (manifest, report) =
-            (point.as_ref().map(|it| &it.manifest), self.shared.standby.report.lock());
+        let manifest = point.as_ref().map(|it| &it.manifest);
+        let report = self.shared.standby.report.lock();
         let errors = [&report.promotion_error, &report.following_error, &report.check_error];
         let source_seen_us = manifest.map_or(0, |it| it.created_us).max(report.sign_of_life_us);
-        // Until its first look, a restarted node knows only the age of its point.
+        // Until its first poll, a restarted node knows only the age of its point.
         let age = manifest.map(|it| {
             Duration::from_micros((self.environment().clock)().saturating_sub(it.created_us))
         });
@@ -196,7 +196,7 @@ impl Node {
             .or(age)
             .or(report.started_at.map(|at| at.elapsed()))
             .unwrap_or_default();
-        // A look that hangs has no error yet.
+        // A poll that hangs has no error yet.
         let hangs = report.loss_nonce.is_some() && lag > self.options().promotion_quiet_time / 2;
         let hanging =
             hangs.then(|| "the location does not answer, and may have later events".to_owned());

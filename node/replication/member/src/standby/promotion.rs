@@ -41,7 +41,7 @@ pub(super) async fn decide(running: &Running) -> Decision {
         if node.let_promotion_lapse().await.is_ok() {
             tracing::info!("the promotion is no longer requested");
         } else {
-            sleep(limits::STANDBY_LOOK_INTERVALS[0]).await;
+            sleep(limits::STANDBY_POLL_INTERVAL).await;
         }
     }
 }
@@ -52,13 +52,13 @@ async fn wait_until_given_up(node: &Node) {
     while request(node).is_some_and(|it| it.is_lasting)
         || node.report(|it| it.called_at.is_some_and(is_recent))
     {
-        sleep(limits::STANDBY_LOOK_INTERVALS[1]).await;
+        sleep(limits::PROMOTING_STANDBY_POLL_INTERVAL).await;
     }
 }
 
 async fn pursue(running: &Running) -> Decision {
     let Running { node, follower, .. } = running;
-    let interval = limits::STANDBY_LOOK_INTERVALS[1];
+    let interval = limits::PROMOTING_STANDBY_POLL_INTERVAL;
     let mut requests = node.shared.standby.requests.subscribe();
     let asked_at = Instant::now();
     // The survey of the follower may have begun a moment earlier.
@@ -165,7 +165,7 @@ pub(super) async fn announce_late(node: &Node) {
             Some(error.to_string()),
             "the source of this store is not closed yet",
         );
-        sleep(limits::PROMOTION_LOOK_INTERVAL_MAX).await;
+        sleep(limits::PROMOTION_POLL_INTERVAL_MAX).await;
     }
 }
 
@@ -231,8 +231,10 @@ async fn within_timeout<T>(
     work: impl Future<Output = Result<T, BackupError>>,
 ) -> Result<T, BackupError> {
     timeout(limits::PROMOTION_WRITE_TIMEOUT, work).await.unwrap_or_else(|_elapsed| {
-        let (what, why) = ("the promotion cannot be written", "the location does not answer");
-        Err(BackupError::Repository { what: what.to_owned(), why: why.to_owned() })
+        Err(BackupError::Repository {
+            what: "the promotion cannot be written".to_owned(),
+            why: "the location does not answer".to_owned(),
+        })
     })
 }
 

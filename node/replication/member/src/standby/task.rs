@@ -41,19 +41,20 @@ pub(super) async fn run(node: Node) {
         if let Err(error) = ended {
             tracing::warn!(error, "the standby has failed, and starts again");
             node.report(|it| it.promotion_error = Some(error));
-            sleep(limits::STANDBY_LOOK_INTERVALS[0]).await;
+            sleep(limits::STANDBY_POLL_INTERVAL).await;
         }
     }
 }
 
 /// Also returns when the node joins the successor, or gets another URL or cluster id.
 async fn follow_and_found(node: &Node, standby: Standby) -> Result<(), String> {
-    let (store, options) = (node.store().clone(), &node.options().member);
-    let upkeep = StandbyUpkeep::start(store, options, node.shared.restart.clone());
+    let options = &node.options().member;
+    let upkeep = StandbyUpkeep::start(node.store().clone(), options, node.shared.restart.clone());
     node.report(|it| it.intake = Some(Arc::clone(&upkeep.intake)));
     let stop = node.shared.standby.leaving.lock().child_token();
     let _stopped_when_left = stop.clone().drop_guard();
-    let (own, cluster_id) = (node.clone(), standby.cluster_id.clone());
+    let own = node.clone();
+    let cluster_id = standby.cluster_id.clone();
     let restored = run_on_own_thread(&node.environment().offload, move || async move {
         let repository = own.open_location(&standby.url)?;
         let follower = Follower {
@@ -153,11 +154,13 @@ impl Node {
 
 /// The pause after a failure that follows a pause of this length.
 pub(super) fn retry_delay(last: Duration, error: &BackupError) -> Duration {
-    let is_cheap = matches!(error, BackupError::Repository { .. } | BackupError::AwaitsBackup);
-    (last * 2).clamp(
-        limits::STANDBY_LOOK_INTERVALS[0],
-        limits::STANDBY_RETRY_DELAYS_MAX[usize::from(!is_cheap)],
-    )
+    let longest = match error {
+        BackupError::Repository { .. } | BackupError::AwaitsBackup => {
+            limits::STANDBY_REQUEST_RETRY_DELAY_MAX
+        }
+        _ => limits::STANDBY_DOWNLOAD_RETRY_DELAY_MAX,
+    };
+    (last * 2).clamp(limits::STANDBY_POLL_INTERVAL, longest)
 }
 
 /// Replaces an error in the report, and logs the first of a series.

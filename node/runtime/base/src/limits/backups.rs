@@ -54,9 +54,9 @@ pub const INCREMENTS_IN_FLIGHT_MAX: usize = 32;
 pub const INCREMENT_FIRST_BYTES: u64 = 1024 * 1024;
 /// How often a member checks whether it leads, and measures the lag of its increments.
 pub const INCREMENT_LOOK_INTERVAL: Duration = Duration::from_millis(100);
-/// The pause after a failed increment. It doubles with each further failure, up to the second value.
-pub const INCREMENT_RETRY_DELAYS: [Duration; 2] =
-    [Duration::from_millis(500), Duration::from_secs(8)];
+/// The pause after a failed increment. It doubles with each further failure, up to the maximum.
+pub const INCREMENT_RETRY_DELAY_MIN: Duration = Duration::from_millis(500);
+pub const INCREMENT_RETRY_DELAY_MAX: Duration = Duration::from_secs(8);
 /// How often an idle leader checks that it owns the location, and that the backup before its increments exists.
 pub const INCREMENT_OWNER_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 /// How often the leader lists the increments since the last backup. If one is missing, it makes a backup.
@@ -68,15 +68,16 @@ pub const LAST_INCREMENT_TIMEOUT: Duration = Duration::from_secs(3);
 /// How often an idle leader writes its sign of life to the location.
 pub const SIGN_OF_LIFE_INTERVAL: Duration = Duration::from_mins(1);
 
-/// How often a standby lists the next increments, before and during its promotion.
-pub const STANDBY_LOOK_INTERVALS: [Duration; 2] =
-    [Duration::from_secs(2), Duration::from_millis(200)];
-/// The longest pauses of a standby after failures: if the location does not answer, and after other errors, which may
-/// repeat a download.
-pub const STANDBY_RETRY_DELAYS_MAX: [Duration; 2] =
-    [Duration::from_secs(8), Duration::from_mins(1)];
-/// One in so many of these looks also finds new backups and lineages, and reads the source's sign of life.
-pub const STANDBY_LOOKS_PER_SURVEY: u64 = 8;
+/// How often a standby lists the next increments.
+pub const STANDBY_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// The same while it waits for its source to close.
+pub const PROMOTING_STANDBY_POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// The longest pause of a standby if the location does not answer.
+pub const STANDBY_REQUEST_RETRY_DELAY_MAX: Duration = Duration::from_secs(8);
+/// The same after other errors, which may repeat a download.
+pub const STANDBY_DOWNLOAD_RETRY_DELAY_MAX: Duration = Duration::from_mins(1);
+/// One in so many polls also finds new backups and lineages, and reads the source's sign of life.
+pub const STANDBY_POLLS_PER_SURVEY: u64 = 8;
 /// Time without a new point after which a standby polls less often. Object stores charge a listing like a write.
 pub const STANDBY_IDLE_AFTER: Duration = Duration::from_mins(1);
 /// The time between its polls then. One in so many of them finds new backups.
@@ -84,17 +85,17 @@ pub const IDLE_STANDBY_POLL_INTERVAL: Duration = Duration::from_secs(15);
 pub const IDLE_STANDBY_POLLS_PER_SURVEY: u64 = 4;
 /// How often a standby checks that its master keys open the key table, and that it may write.
 pub const STANDBY_KEY_CHECK_INTERVAL: Duration = Duration::from_hours(1);
-/// The longest time between two looks of the leader for a promotion. After a longer pause, each node looks first.
-pub const PROMOTION_LOOK_INTERVAL_MAX: Duration = Duration::from_secs(5);
+/// The longest time between two polls of the leader for a promotion. After a longer pause, each node polls first.
+pub const PROMOTION_POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
 /// Time for which a starting node refuses clients, if the location does not tell whether there is a promotion.
-pub const PROMOTION_FIRST_LOOK_TIMEOUT: Duration = Duration::from_secs(3);
+pub const PROMOTION_FIRST_POLL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time that a standby has for the file that closes its source.
 pub const PROMOTION_WRITE_TIMEOUT: Duration = Duration::from_secs(12);
 /// Time for which a promotion by hand lasts without a further call, until the source is told to close.
 pub const PROMOTION_REQUEST_LIFETIME: Duration = Duration::from_secs(3);
 /// Time between the announcement of an approved loss and the founding. A source that still serves closes meanwhile.
 pub const PROMOTION_CLOSING_TIME: Duration =
-    PROMOTION_LOOK_INTERVAL_MAX.saturating_add(Duration::from_secs(1));
+    PROMOTION_POLL_INTERVAL_MAX.saturating_add(Duration::from_secs(1));
 /// Time for which a starting node refuses clients, while its leader tests the uploads for a planned switch.
 pub const PROMOTION_REHEARSAL_WAIT: Duration = Duration::from_secs(10);
 /// An increment with more seals counts as a gap between the points: a minute at the default interval.
@@ -118,7 +119,7 @@ const _: () = {
     assert!(BACKUP_PART_BYTES >= 5 * 1024 * 1024);
     assert!(BACKUP_LOCK_STALE.as_secs() > 2 * BACKUP_CALL_TIMEOUT.as_secs());
     assert!(PROMOTION_WRITE_TIMEOUT.as_secs() > 2 * BACKUP_LOCK_SETTLE.as_secs());
-    assert!(PROMOTION_QUIET_TIME.as_secs() > 2 * PROMOTION_LOOK_INTERVAL_MAX.as_secs());
+    assert!(PROMOTION_QUIET_TIME.as_secs() > 2 * PROMOTION_POLL_INTERVAL_MAX.as_secs());
     assert!(BACKUP_LOCK_STALE_BETWEEN_BACKUPS.as_secs() > 3 * BACKUP_LOCK_RENEWAL.as_secs());
     assert!(BACKUP_LOCK_RENEWAL.as_secs() < BACKUP_CALL_TIMEOUT.as_secs());
 };

@@ -77,8 +77,8 @@ impl Continuous {
     }
 
     async fn upload_with_retries(&self) -> Infallible {
-        let [shortest, longest] = limits::INCREMENT_RETRY_DELAYS;
-        let (mut delay, mut backed_up_at) = (shortest, None);
+        let mut delay = limits::INCREMENT_RETRY_DELAY_MIN;
+        let mut backed_up_at = None;
         loop {
             let ended = Box::pin(self.upload(&mut backed_up_at)).await;
             let made_backup = self.report(|status| std::mem::take(&mut status.makes_backup));
@@ -104,7 +104,11 @@ impl Continuous {
                     tracing::warn!(error, "the continuous backup has failed and is retried");
                 }
             }
-            delay = if is_first { shortest } else { longest.min(delay * 2) };
+            delay = if is_first {
+                limits::INCREMENT_RETRY_DELAY_MIN
+            } else {
+                limits::INCREMENT_RETRY_DELAY_MAX.min(delay * 2)
+            };
             sleep(delay).await;
         }
     }
