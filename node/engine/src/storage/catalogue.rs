@@ -552,7 +552,7 @@ fn read_rows(database: &Database, path: &str) -> Result<Rows, CatalogueError> {
         .map(|row| serde_json::from_slice(&row).map_err(|_| invalid(KEY_ORIGIN_NOTICES)))
         .transpose()?
         .unwrap_or_default();
-    let first_group = checked(KEY_FIRST_GROUP)?.unwrap_or_default().into();
+    let first_group = checked(KEY_FIRST_GROUP)?.unwrap_or_default();
     let origin = checked(KEY_ORIGIN)?
         .map(|row| serde_json::from_slice(&row).map_err(|_| invalid(KEY_ORIGIN)))
         .transpose()?

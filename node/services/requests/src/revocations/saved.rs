@@ -121,8 +121,8 @@ mod tests {
             .apply_group(&encode_group(1, &commands), LogPosition { term: 1, index: 1 })
             .unwrap();
         let reader = StateReader::new(engine);
-        let (changed, contents) = encode(&reader, 0).unwrap();
-        assert_eq!((changed, version(&reader).unwrap()), (5, 5));
+        let (encoded_version, contents) = encode(&reader, 0).unwrap();
+        assert_eq!((encoded_version, version(&reader).unwrap()), (5, 5));
         assert!(
             contents.starts_with(br#"[{"position":0,"revocation":{"target":{"issuer":"earlier"}"#)
         );
