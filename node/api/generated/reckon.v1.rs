@@ -7668,7 +7668,7 @@ pub struct Increments {
     /// The next increment is missing, so later ones cannot be restored.
     #[prost(bool, tag = "6")]
     pub is_broken: bool,
-    /// The first 100 increments that cover more than twelve seals, as after an outage of the location.
+    /// The first 100 increments that cover a long time without a point, as after an outage of the location.
     #[prost(message, repeated, tag = "7")]
     pub gaps: ::prost::alloc::vec::Vec<PointGap>,
 }

@@ -545,7 +545,7 @@ type Increments struct {
 	LastEventUs uint64 `protobuf:"varint,5,opt,name=last_event_us,json=lastEventUs,proto3" json:"last_event_us,omitempty"`
 	// The next increment is missing, so later ones cannot be restored.
 	IsBroken bool `protobuf:"varint,6,opt,name=is_broken,json=isBroken,proto3" json:"is_broken,omitempty"`
-	// The first 100 increments that cover more than twelve seals, as after an outage of the location.
+	// The first 100 increments that cover a long time without a point, as after an outage of the location.
 	Gaps          []*PointGap `protobuf:"bytes,7,rep,name=gaps,proto3" json:"gaps,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

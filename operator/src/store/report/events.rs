@@ -7,6 +7,7 @@ use kube::runtime::events::{Event, EventType};
 use reckon_crds::{BackupStatus, EventStore, EventStoreStatus, InitialisationIntent, condition};
 use tracing::warn;
 
+use super::origin::RESTORE_SKIPPED;
 use crate::ownership;
 use crate::store::context::Context;
 use crate::store::observe::bounded;
@@ -41,10 +42,7 @@ pub async fn announce(context: &Context, store: &EventStore, action: &Action) {
             }
             _ => return,
         },
-        Action::Latch { .. } => {
-            let Some(note) = describe_restore(store) else { return };
-            ("Restored", note)
-        }
+        Action::Latch { .. } => return announce_restore(context, store, action).await,
         Action::Activate { .. } => {
             ("Activated", "The store is active and accepts clients.".to_owned())
         }
@@ -123,6 +121,17 @@ fn describe_promotion(pod: &str, approved: &str) -> (&'static str, String) {
     }
 }
 
+async fn announce_restore(context: &Context, store: &EventStore, latch: &Action) {
+    let event = match describe_restore(store) {
+        Some(note) => event(EventType::Normal, "Restored", latch.name(), note),
+        None if store.spec.restore_from.is_some() => {
+            event(EventType::Warning, "RestoreSkipped", latch.name(), RESTORE_SKIPPED.to_owned())
+        }
+        None => return,
+    };
+    publish(context, store, event).await;
+}
+
 /// The note about the backup from which the store was created, if any.
 fn describe_restore(store: &EventStore) -> Option<String> {
     let intent = store.status.as_ref()?.initialisation.as_ref()?;
@@ -178,6 +187,13 @@ pub(super) async fn announce_changes(
         let event = event(EventType::Normal, "LeaderElected", "Observe", note);
         let secondary = Some(reference("Pod", leader));
         publish(context, store, Event { secondary, ..event }).await;
+    }
+    if let (None, Some(restored)) = (&old.restored, &new.restored)
+        && !restored.notices.is_empty()
+    {
+        let event =
+            event(EventType::Warning, "RestoreNotice", "Observe", restored.notices.join("; "));
+        publish(context, store, event).await;
     }
     let find = |status: &EventStoreStatus, name: &str| {
         status.conditions.iter().find(|one| one.type_ == name).cloned()

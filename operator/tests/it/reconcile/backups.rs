@@ -231,6 +231,7 @@ async fn restored_store_is_never_initialised() {
     assert!(cluster.nodes.activated());
     assert_eq!(cluster.nodes.members().len(), 3);
     cluster.expect_events(&["Restored", "Activated"]);
+    assert!(!cluster.condition("Ready").unwrap().to_string().contains("restore"));
 }
 
 #[tokio::test]

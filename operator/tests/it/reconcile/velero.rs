@@ -84,6 +84,17 @@ async fn objects_restored_with_data_are_adopted() {
 }
 
 #[tokio::test]
+async fn restore_to_used_volumes_is_reported_as_skipped() {
+    let new = original().await.restore_objects(&[CLAIMS]).await;
+    new.server.change(STORE, |store| store["spec"]["restoreFrom"] = json!({ "url": "s3://old" }));
+    new.nodes.form(0, "original", "volume-0-0".to_owned());
+    new.reconcile_until("the store is ready", Cluster::ready).await;
+    assert!(new.nodes.backups.restored().is_empty());
+    assert!(new.condition("Ready").unwrap().to_string().contains("Nothing was restored"));
+    new.expect_events(&["RestoreSkipped"]);
+}
+
+#[tokio::test]
 async fn outdated_pod_stays_while_velero_restores_files() {
     let restored = original().await.restore_objects(&[STORE, CLAIMS, PODS]).await;
     restored.server.change(STORE, |store| store["spec"]["restart"] = json!("outdates the pods"));

@@ -1,5 +1,7 @@
 //! Links listed increments to a chain. Two leaders may have uploaded the same seals, so increments can overlap. Pure.
 
+use std::time::Duration;
+
 use reckon_base::limits;
 
 use crate::increments::Listed;
@@ -16,10 +18,18 @@ pub struct Chain {
 
 impl Chain {
     /// The increments that cover a long time without a point, each after its predecessor. `None`: that is the backup.
-    pub fn gaps(&self, backup_seal: u64) -> impl Iterator<Item = (Option<&Listed>, &Listed)> {
+    pub fn gaps(
+        &self,
+        backup_seal: u64,
+        backup_event_us: u64,
+    ) -> impl Iterator<Item = (Option<&Listed>, &Listed)> {
         let earlier = std::iter::once(None).chain(self.increments.iter().map(Some));
         earlier.zip(&self.increments).filter(move |(earlier, later)| {
-            later.seal - earlier.map_or(backup_seal, |it| it.seal) > limits::INCREMENT_GAP_SEALS
+            let seals = later.seal - earlier.map_or(backup_seal, |it| it.seal);
+            let from_us = earlier.map_or(backup_event_us, |it| it.last_event_us);
+            let time = Duration::from_micros(later.last_event_us.saturating_sub(from_us));
+            // The store was idle before a single seal. And it seals only if it has changed.
+            seals > limits::INCREMENT_GAP_SEALS || (seals > 1 && time > limits::INCREMENT_GAP_TIME)
         })
     }
 
@@ -79,8 +89,16 @@ mod tests {
     #[test]
     fn increment_with_many_seals_is_a_gap() {
         let chain = check(&[(0, 13), (13, 19)], &[13, 19], false);
-        assert!(chain.gaps(0).eq([(None, &chain.increments[0])]));
-        assert_eq!(chain.gaps(1).count(), 0);
+        assert!(chain.gaps(0, 8).eq([(None, &chain.increments[0])]));
+        assert_eq!(chain.gaps(1, 8).count(), 0);
+    }
+
+    #[test]
+    fn few_seals_of_a_long_time_are_a_gap() {
+        let mut chain = check(&[(10, 12)], &[12], false);
+        chain.increments[0].last_event_us = 70_000_000;
+        let gaps = |seal, last_event_us| chain.gaps(seal, last_event_us).count();
+        assert_eq!([gaps(10, 0), gaps(11, 0), gaps(10, 20_000_000)], [1, 0, 0]);
     }
 
     #[test]

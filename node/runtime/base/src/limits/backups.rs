@@ -100,6 +100,8 @@ pub const PROMOTION_CLOSING_TIME: Duration =
 pub const PROMOTION_REHEARSAL_WAIT: Duration = Duration::from_secs(10);
 /// An increment with more seals counts as a gap between the points: a minute at the default interval.
 pub const INCREMENT_GAP_SEALS: u64 = 12;
+/// So does one with several seals, if its last event is this much later than that of the point before it.
+pub const INCREMENT_GAP_TIME: Duration = Duration::from_mins(1);
 /// The number of such gaps that a list has for each backup.
 pub const LISTED_GAPS_MAX: usize = 100;
 /// Time without a new point after which a promotion offers to continue with a loss.

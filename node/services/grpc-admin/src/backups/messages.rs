@@ -43,7 +43,7 @@ pub(super) fn describe_backup(id: String, manifest: &Manifest) -> v1::Backup {
 
 pub(super) fn describe_chain(backup: &v1::Backup, chain: &Chain) -> Option<v1::Increments> {
     let last = chain.increments.last();
-    let gaps = chain.gaps(backup.seal).map(|(earlier, later)| v1::PointGap {
+    let gaps = chain.gaps(backup.seal, backup.last_event_us).map(|(earlier, later)| v1::PointGap {
         from_position: earlier.map_or(backup.position, |it| it.position),
         to_position: later.position,
         from_us: earlier.map_or(backup.last_event_us, |it| it.last_event_us),

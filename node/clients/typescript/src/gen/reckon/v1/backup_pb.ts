@@ -305,7 +305,7 @@ export type Increments = Message<"reckon.v1.Increments"> & {
   isBroken: boolean;
 
   /**
-   * The first 100 increments that cover more than twelve seals, as after an outage of the location.
+   * The first 100 increments that cover a long time without a point, as after an outage of the location.
    *
    * @generated from field: repeated reckon.v1.PointGap gaps = 7;
    */
