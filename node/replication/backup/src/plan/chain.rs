@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn few_seals_of_a_long_time_are_a_gap() {
+    fn few_seals_spanning_minutes_are_a_gap() {
         let mut chain = check(&[(10, 12)], &[12], false);
         chain.increments[0].last_event_us = 70_000_000;
         let gaps = |seal, last_event_us| chain.gaps(seal, last_event_us).count();
