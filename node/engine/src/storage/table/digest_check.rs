@@ -27,6 +27,7 @@ use crate::limits::{
 pub(super) struct Findings {
     /// A check has ended, with any result.
     is_checked: AtomicBool,
+    has_digest: AtomicBool,
     is_other_file: AtomicBool,
     /// Those of all blocks, sorted. A checksum also covers the offset of its block.
     checksums: OnceLock<Box<[u32]>>,
@@ -53,6 +54,11 @@ pub struct DigestCheck {
 impl Findings {
     pub fn is_checked(&self) -> bool {
         self.is_checked.load(Ordering::Acquire)
+    }
+
+    /// Whether a check has read the whole file, and found its digest.
+    pub fn has_digest(&self) -> bool {
+        self.has_digest.load(Ordering::Relaxed)
     }
 
     pub fn is_other_file(&self) -> bool {
@@ -168,6 +174,7 @@ impl DigestCheck {
                 return Ok(true);
             }
         }
+        self.scan.table().findings.has_digest.store(true, Ordering::Relaxed);
         if let Some(checksums) = self.checksums.take() {
             let table = self.scan.table();
             // Small runs are few, and often have equal stamps.

@@ -81,20 +81,26 @@ impl TableFile {
         }
     }
 
-    /// Compares a file of an older release with its digest now, unless a check has ended. Fails if it is another file, or
-    /// if the disk does not deliver a block.
+    /// Compares a file of an older release with its digest now, unless a check has ended. Fails unless it has that digest.
     pub fn finish_digest_check(self: &Arc<Self>) -> Result<(), ReadError> {
         if self.label.stamp.is_some() {
             return Ok(());
         }
         let end = self.end()?;
-        if end.needed_digest.is_some() && !self.findings.is_checked() {
+        if end.needed_digest.is_none() {
+            return Ok(());
+        }
+        if !self.findings.is_checked() {
             let mut check = DigestCheck::new(self, end)?;
             if !blocking::run(|| check.try_to_finish()) {
                 return Err(self.io(0, io::Error::other("it cannot be compared with its digest")));
             }
         }
-        self.refuse_other_file()
+        self.refuse_other_file()?;
+        if !self.findings.has_digest() {
+            return Err(self.damaged(0, "a damaged block prevents the comparison with its digest"));
+        }
+        Ok(())
     }
 
     /// The checked and decompressed contents of a block.

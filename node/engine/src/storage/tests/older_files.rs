@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use ring::digest::{SHA256, digest};
 
+use super::driven;
+use super::store::sealed;
 use super::swapped::{
     FOOTER_BYTES, assert_damaged, files_of, lookalikes, noise, overwrite_blocks, run_key,
     write_noise,
@@ -13,9 +15,10 @@ use crate::limits::{DIGEST_CHECK_QUICK_ATTEMPTS, UNSTAMPED_RUN_CHECK_BYTES_MAX};
 use crate::storage::block::{self, HEADER_BYTES, Header};
 use crate::storage::volume::Volume as _;
 use crate::storage::{
-    FileMeta, Files, RecordsMeta, RecordsReader, RecordsWriter, RunReader, Sealed, names,
+    Checkpoint, FileMeta, Files, RecordsMeta, RecordsReader, RecordsWriter, RemovedPart, RunReader,
+    Sealed, Share, StoreError, names,
 };
-use crate::testing::{Calls, Fault, FaultyVolume};
+use crate::testing::{Calls, Fault, FaultyVolume, Survival};
 
 /// The bytes of a footer that release 0.2.4 uses, without its checksum.
 const OLDER_FOOTER_BYTES: usize = 119;
@@ -205,6 +208,36 @@ fn intact_blocks_stay_readable_beside_damage() {
     twins.disk.overwrite(&twins.own, 0, b"damage");
     assert_eq!(twins.reader(&twins.own).get(&run_key(1)).unwrap(), expected);
     assert_eq!(twins.finish_checks(), [&*twins.own]);
+}
+
+#[test]
+fn reclaim_waits_for_repair_of_damaged_run() {
+    for is_damaged in [false, true] {
+        let (disk, store, _model) = sealed(1);
+        let mut older = Checkpoint::clone(&store.checkpoint().unwrap());
+        let run = &mut older.runs[0].file;
+        let copy = disk.crash(Survival::Everything);
+        run.name = make_older(&copy, &run.name);
+        let contents = copy.contents(&run.name);
+        run.digest = *digest(&SHA256, &contents).as_ref().first_chunk().unwrap();
+        let mut staged = store.stage(run).unwrap();
+        staged.write(&contents).unwrap();
+        staged.finish().unwrap();
+        store.replace_files(&older, || ()).unwrap();
+        drop(store);
+
+        let run = &older.runs[0].file.name;
+        if is_damaged {
+            disk.overwrite(run, 0, b"damage");
+        }
+        let store = driven::open(&disk).unwrap();
+        let removes_all = |_: &StoredRecord| Ok(RemovedPart::before(u64::MAX));
+        let reclaimed =
+            store.reclaim_records(&older.records[0].file.name, Share::Any, &removes_all);
+        let failed_file = reclaimed.as_ref().err().map(StoreError::damaged_file);
+        assert_eq!(failed_file, is_damaged.then_some(Some(run.as_str())));
+        assert_eq!(store.checkpoint().unwrap().records.len(), usize::from(is_damaged));
+    }
 }
 
 #[test]
