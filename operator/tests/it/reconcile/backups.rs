@@ -235,6 +235,17 @@ async fn restored_store_is_never_initialised() {
 }
 
 #[tokio::test]
+async fn notice_of_restore_is_shown_and_published() {
+    let cluster = Cluster::with(restored()).await;
+    cluster.nodes.backups.give_notice("the point may lack events");
+    cluster.reconcile_until("the store is ready", Cluster::ready).await;
+    let notices = cluster.store().unwrap()["status"]["restored"]["notices"].clone();
+    assert_eq!(notices, json!(["the point may lack events"]));
+    assert!(cluster.condition("Ready").unwrap().to_string().contains("status.restored.notices"));
+    cluster.expect_events(&["RestoreNotice"]);
+}
+
+#[tokio::test]
 async fn missing_backup_stalls_the_restored_store() {
     let cluster = Cluster::with(restored()).await;
     cluster.nodes.backups.refuse(&[Reason::BackupNotFound]);

@@ -31,6 +31,7 @@ struct State {
     asked: Vec<usize>,
     pruned: Vec<PruneBackupsRequest>,
     restored: Vec<RestoreRequest>,
+    origin: Option<OriginStatus>,
 }
 
 impl Default for FakeBackups {
@@ -85,6 +86,16 @@ impl FakeBackups {
 
     pub fn restored(&self) -> Vec<RestoreRequest> {
         self.lock().restored.clone()
+    }
+
+    /// Makes the members report a restore with this notice.
+    pub fn give_notice(&self, notice: &str) {
+        let notices = vec![notice.to_owned()];
+        self.lock().origin = Some(OriginStatus { notices, ..OriginStatus::default() });
+    }
+
+    pub fn origin(&self) -> Option<OriginStatus> {
+        self.lock().origin.clone()
     }
 
     fn refusal(&self) -> Result<(), Status> {

@@ -291,6 +291,7 @@ impl Cluster for Node {
             membership: Some(state.membership()),
             client_address: format!("{name}:7430"),
             peer_address: format!("{name}:7431"),
+            origin: self.store.backups.origin().filter(|_| node_id != 0),
             ..StatusResponse::default()
         }))
     }

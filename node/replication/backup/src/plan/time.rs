@@ -66,7 +66,7 @@ impl Candidate {
 
 /// `points` are in the order of their lineages and seals. `None`: the time is before all of them.
 pub fn plan(points: &[Candidate], time_us: u64) -> Result<Option<Choice>, NeedsDate> {
-    let Some(lineage) = lineage_at(points, time_us) else { return Ok(None) };
+    let Some(lineage) = lineage_at(points, time_us)? else { return Ok(None) };
     let fits = |it: &Candidate| it.lineage == lineage && it.last_event_us <= time_us;
     let Some(last) = points.iter().rposition(fits) else { return Ok(None) };
     let index = choose_until(points, last, time_us)?;
@@ -75,8 +75,14 @@ pub fn plan(points: &[Candidate], time_us: u64) -> Result<Option<Choice>, NeedsD
     if points[index].position == 0 && date.changed_us > time_us {
         return Ok(None);
     }
-    let is_first = points[..index].last().is_none_or(|it| it.lineage != lineage);
-    let may_predate_lineage = is_first && date.changed_us > time_us && lineage > Lineage::FIRST;
+    let first = first_of(points, lineage);
+    let first_date = date_of(points, first)?;
+    let precedes_first = if first_date.changed_us > time_us {
+        index == first
+    } else {
+        first_date.complete_us > time_us
+    };
+    let may_predate_lineage = precedes_first && lineage > Lineage::FIRST;
     Ok(Some(Choice {
         index,
         date,
@@ -89,12 +95,36 @@ fn date_of(points: &[Candidate], index: usize) -> Result<Date, NeedsDate> {
     points[index].date.ok_or(NeedsDate(index))
 }
 
+/// The index of the first point of a lineage.
+fn first_of(points: &[Candidate], lineage: Lineage) -> usize {
+    points.partition_point(|it| it.lineage < lineage)
+}
+
 /// A later lineage may have lost events, so its last event does not tell when it began.
-fn lineage_at(points: &[Candidate], time_us: u64) -> Option<Lineage> {
-    let backups = || points.iter().filter(|it| it.first_seal.is_none());
-    let begun = backups().rfind(|it| it.date.is_some_and(|date| date.changed_us <= time_us));
+fn lineage_at(points: &[Candidate], time_us: u64) -> Result<Option<Lineage>, NeedsDate> {
+    let mut backups = points.iter().enumerate().rev().filter(|(_, it)| it.first_seal.is_none());
+    for (index, backup) in backups.clone() {
+        if has_begun(points, index, time_us)? {
+            return Ok(Some(backup.lineage));
+        }
+    }
     // The preserved times of imported events are before all dates.
-    begun.or_else(|| backups().rfind(|it| it.last_event_us <= time_us)).map(|it| it.lineage)
+    Ok(backups.find(|(_, it)| it.last_event_us <= time_us).map(|(_, it)| it.lineage))
+}
+
+/// Whether a backup shows that the store had its lineage at the time. A recovery is no change, so the last change of the
+/// backup may be from an earlier lineage. Then it tells nothing if that lineage has a later point.
+fn has_begun(points: &[Candidate], backup: usize, time_us: u64) -> Result<bool, NeedsDate> {
+    let Date { changed_us, complete_us, .. } = date_of(points, backup)?;
+    if changed_us > time_us {
+        return Ok(false);
+    }
+    match first_of(points, points[backup].lineage).checked_sub(1) {
+        Some(earlier) if complete_us > time_us => {
+            Ok(date_of(points, earlier)?.complete_us <= changed_us)
+        }
+        _ => Ok(true),
+    }
 }
 
 /// Chooses among the points with the events of `last`, and the one before them.

@@ -79,6 +79,19 @@ fn time_before_a_take_over_keeps_its_history() {
 }
 
 #[test]
+fn recovery_without_a_change_hides_no_earlier_point() {
+    let mut points = chain(&[(1, 10, 10), (3, 20, 20), (1, 10, 10)]);
+    points[2].lineage.epoch = 2;
+    points[2].first_seal = None;
+    points[2].date.as_mut().unwrap().complete_us = 40;
+    check(&points, 20, 1, None);
+    check(&points, 39, 1, Some(Gap::Lineage { next: 2 }));
+    check(&points, 40, 2, None);
+    let may_predate = |time_us| run(&points[2..], time_us).0.unwrap().may_predate_lineage;
+    assert_eq!([20, 40].map(may_predate), [true, false]);
+}
+
+#[test]
 fn day_without_events_needs_few_dates() {
     let points = chain(&(1..=17_280).map(|it| (1, 1, it * 5)).collect::<Vec<_>>());
     let (choice, reads) = run(&points, 1_003);
