@@ -65,6 +65,8 @@ pub async fn create(
     let volume_id = source.store.volume_id().to_string();
     let lock = Lock::acquire(folder, &volume_id, lock::BACKUP, job).await?;
     let created = async {
+        // A tidying may have held the lock.
+        folder.check_not_tidied().await?;
         folder.write_revocations(source.keys.lineage, revocations).await?;
         write(folder, source, &checkpoint, &lock, job).await
     }

@@ -50,7 +50,7 @@ pub use place::NewPlace;
 pub use plan::chain::Chain;
 pub use plan::removal::Keep;
 pub use promotion::{Promotion, Replacement, SignOfLife, Stage};
-pub use prune::{Removed, delete, prune, tidy};
+pub use prune::{LostEvents, Removed, delete, prune, tidy};
 pub use repository::{Folder, Repository};
 pub use restore::{check_fetch, check_point, fetch};
 pub use revocations::{RevocationList, SavedRevocations};

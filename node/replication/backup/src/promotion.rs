@@ -16,6 +16,7 @@ use object_store::path::Path;
 use reckon_base::limits;
 use serde::{Deserialize, Serialize};
 
+use crate::connection::Purpose;
 use crate::error::BackupError;
 use crate::repository::Folder;
 
@@ -60,6 +61,10 @@ impl Promotion {
     pub fn is_of_same_node(&self, other: &Self) -> bool {
         self.cluster_id == other.cluster_id && self.volume_id == other.volume_id
     }
+
+    fn into_successor(self) -> Option<String> {
+        (self.stage > Stage::Planned).then_some(self.cluster_id)
+    }
 }
 
 #[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
@@ -101,44 +106,53 @@ impl Folder {
 
     /// The id of the store that has replaced this one, for messages. `None`: there is none, or that is unknown.
     pub async fn successor(&self) -> Option<String> {
-        let promotion = self.replacement().await.ok()??.promotion;
-        (promotion.stage > Stage::Planned).then_some(promotion.cluster_id)
+        self.replacement().await.ok()??.promotion.into_successor()
     }
 
     /// The ids of the stores that have replaced this one from a generation on, also if a take-over has opened it again.
-    pub async fn successors_since(&self, first_generation: u64) -> BTreeSet<String> {
-        let mut ids = BTreeSet::from_iter(self.successor().await);
-        let current = self.generation().await.ok().flatten().unwrap_or(0);
+    pub async fn successors_since(
+        &self,
+        first_generation: u64,
+    ) -> Result<BTreeSet<String>, BackupError> {
+        let replacement = absent_if_refused(self.replacement().await)?;
+        let mut promotions = Vec::from_iter(replacement.map(|it| it.promotion));
+        let current = absent_if_refused(self.generation().await)?.unwrap_or(0);
         for generation in first_generation..current {
-            let promotion = self.promotion(generation).await.ok().flatten();
-            ids.extend(promotion.filter(|it| it.stage > Stage::Planned).map(|it| it.cluster_id));
+            promotions.extend(absent_if_refused(self.promotion(generation).await)?);
         }
-        ids
+        Ok(promotions.into_iter().filter_map(Promotion::into_successor).collect())
     }
 
-    /// The folders of those stores in this repository, of their successors, and so on.
-    pub(crate) async fn later_folders(&self, first_generation: u64) -> Vec<Self> {
+    /// The folders of those stores in this repository, of their successors, and so on. Also returns whether all
+    /// promotions could be read.
+    pub(crate) async fn later_folders(&self, first_generation: u64) -> (Vec<Self>, bool) {
         let mut folders: Vec<Self> = Vec::new();
-        let mut ids = self.successors_since(first_generation).await;
+        let Ok(mut ids) = self.successors_since(first_generation).await else {
+            return (folders, false);
+        };
+        let mut is_whole = true;
         while let Some(id) = ids.pop_first() {
             if folders.iter().chain([self]).all(|known| known.cluster_id() != id) {
                 let folder = self.repository().folder(&id);
-                ids.append(&mut folder.successors_since(0).await);
+                match folder.successors_since(0).await {
+                    Ok(mut later) => ids.append(&mut later),
+                    Err(_) => is_whole = false,
+                }
                 folders.push(folder);
             }
         }
-        folders
+        (folders, is_whole)
     }
 
-    /// Whether a successor has deleted the backups, so that the store may add nothing.
-    pub async fn is_tidied(&self) -> bool {
-        self.check_not_tidied().await.is_err()
+    /// Whether it is certain that a successor has deleted the backups.
+    pub(crate) async fn is_tidied(&self) -> bool {
+        matches!(self.check_not_tidied().await, Err(BackupError::Tidied { .. }))
     }
 
-    pub(crate) async fn check_not_tidied(&self) -> Result<(), BackupError> {
-        // Without the right to list the whole bucket, S3 refuses the read of a missing object.
-        match self.replacement().await {
-            Ok(Some(Replacement { promotion, .. })) if promotion.stage == Stage::Tidied => {
+    /// Must precede each write of points or keys. Also fails if the promotion cannot be read.
+    pub async fn check_not_tidied(&self) -> Result<(), BackupError> {
+        match absent_if_refused(self.replacement().await)? {
+            Some(Replacement { promotion, .. }) if promotion.stage == Stage::Tidied => {
                 Err(BackupError::Tidied {
                     store: self.cluster_id().to_owned(),
                     successor: promotion.cluster_id,
@@ -146,6 +160,22 @@ impl Folder {
             }
             _ => Ok(()),
         }
+    }
+
+    /// `None`: the successor has all events of the folder, or an interrupted tidying has given them up already.
+    pub async fn describe_loss(
+        &self,
+        promotion: &Promotion,
+    ) -> Result<Option<String>, BackupError> {
+        let newest = self.newest_point().await?.filter(|_| promotion.stage != Stage::Tidied);
+        Ok(newest.and_then(|newest| match promotion.position.zip(newest.manifest) {
+            Some((kept, newest)) if newest.position <= kept => None,
+            Some((kept, newest)) => Some(format!(
+                "have the events at the positions {kept} to {}, which the promotion has lost",
+                newest.position - 1
+            )),
+            None => Some("may have events that the promotion has lost".to_owned()),
+        }))
     }
 
     /// Fails if a take-over has cancelled the promotion.
@@ -207,7 +237,9 @@ impl Folder {
 
     /// Fails if this node could not write a promotion.
     pub async fn check_may_announce(&self) -> Result<(), BackupError> {
-        self.check_may_create(&self.probe_path()).await.map_err(|error| match error {
+        // The standby waits for this write, so it is repeated if it stalls.
+        let folder = self.connect_for(Purpose::Increments)?;
+        folder.check_may_create(&self.probe_path()).await.map_err(|error| match error {
             BackupError::Repository { what, why } => {
                 let what = format!("a promotion must write to the location, but {what}");
                 BackupError::Repository { what, why }
@@ -248,6 +280,14 @@ impl Folder {
     fn promotion_path(&self, generation: u64) -> Path {
         let suffix = if generation == 0 { String::new() } else { format!("-{generation}") };
         self.path.clone().join(format!("promoted{suffix}.json"))
+    }
+}
+
+/// Without the right to list the whole bucket, S3 refuses the read of a missing object.
+fn absent_if_refused<T>(read: Result<Option<T>, BackupError>) -> Result<Option<T>, BackupError> {
+    match read {
+        Err(error) if error.is_refusal() => Ok(None),
+        read => read,
     }
 }
 

@@ -29,6 +29,14 @@ pub struct Removed {
     pub bytes: u64,
 }
 
+/// What a tidying does if the folder has events that the promotion has lost.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum LostEvents {
+    /// It fails, and removes nothing.
+    Keep,
+    Discard,
+}
+
 /// Removes all backups that are not to be kept. With `dry_run`, it returns the same result but removes nothing.
 pub async fn prune(
     folder: &Folder,
@@ -103,6 +111,7 @@ pub async fn tidy(
     folder: &Folder,
     volume_id: &str,
     replacement: &Replacement,
+    lost_events: LostEvents,
     dry_run: bool,
     job: &Job,
 ) -> Result<Removed, BackupError> {
@@ -112,6 +121,12 @@ pub async fn tidy(
     }
     let lock = Lock::acquire(folder, volume_id, "tidying", job).await?;
     let removed = async {
+        // A backup of the source may have held the lock.
+        if lost_events == LostEvents::Keep
+            && folder.describe_loss(&replacement.promotion).await?.is_some()
+        {
+            return Err(BackupError::Busy("backup".to_owned()));
+        }
         folder.mark_tidied(replacement).await?;
         let removed = planning.await?.execute(folder, &lock, job).await?;
         folder.delete_all_keys().await?;

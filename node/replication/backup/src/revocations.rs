@@ -88,8 +88,9 @@ impl Folder {
         let known_below = |lineage| if lineage == point.lineage() { point.position } else { 0 };
         let mut lists: Vec<_> =
             intact.into_iter().map(|(lineage, list)| (list, known_below(lineage))).collect();
-        let mut is_readable = is_whole;
-        for folder in self.later_folders(point.generation).await {
+        let (later_folders, knows_successors) = self.later_folders(point.generation).await;
+        let mut is_readable = is_whole && knows_successors;
+        for folder in later_folders {
             // Its successor has inherited its revocations.
             if folder.is_tidied().await {
                 continue;
@@ -280,5 +281,20 @@ mod tests {
         let read: Vec<_> =
             lists.iter().map(|(list, known_below)| (list[0], *known_below)).collect();
         assert_eq!(read, [(1, point.position), (2, 0), (3, 0)]);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn unreadable_promotion_gives_a_notice() {
+        let folder = Repository::of(Arc::new(InMemory::new())).folder("c");
+        let mut point = manifest(1, 1);
+        point.times.sealed_us = Some(1);
+        folder.claim(None).await.unwrap();
+        let list = RevocationList { version: 1, contents: vec![1] };
+        folder.write_revocations(point.lineage(), list).await.unwrap();
+        let notice = async || folder.read_revocations(&point, 0).await.unwrap().notice.unwrap();
+        assert!(!notice().await.contains("unreadable"));
+        folder.put(&folder.path.clone().join("promoted.json"), b"damage".into()).await.unwrap();
+        assert!(notice().await.contains("unreadable"));
+        folder.check_not_tidied().await.unwrap_err();
     }
 }

@@ -3,6 +3,8 @@
 use std::fs;
 
 use http::{Method, StatusCode};
+use reckon_api::v1;
+use reckon_api::v1::keys_client::KeysClient;
 use reckon_testkit::{
     NodeProcess, RequestFault, S3Server, Store, copy_folder, eventually, reckon, reckon_fails,
     reckon_notices, sorted_entries,
@@ -123,6 +125,15 @@ async fn copy_of_source_closes_after_any_tidying() {
     assert!(reckon_fails(new, &tidy).contains("BACKUP_DAMAGED"));
     back_up(new, &url).await.expect("a backup that repairs the files");
     assert_eq!(reckon(new, &[&tidy[..], &["--dry-run"]].concat()), reckon(new, &tidy));
+    // After a start, a node writes all missing pages of its keys.
+    old.kill();
+    old.start();
+    eventually("the source has examined the location", || async {
+        let status = KeysClient::new(old.channel()).status(v1::KeyStatusRequest {}).await.ok()?;
+        let problem = status.into_inner().locations.pop()?.problem;
+        (problem.is_empty() || problem.contains("no folder")).then_some(())
+    })
+    .await;
     for emptied in
         ["manifests", "files", "increments/0000-000001-0000000", "key-pages/0000-000001/000000"]
     {

@@ -31,7 +31,7 @@ type Variables = [(OsString, OsString)];
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
     General,
-    /// For increments and their key pages. The names of both determine their contents, so writes may be repeated.
+    /// For increments, their key pages, and probes. The names of these determine their contents, so writes may be repeated.
     Increments,
     /// The same on S3, with a signed CRC-64 of the contents instead of their SHA-256.
     IncrementsWithChecksums,

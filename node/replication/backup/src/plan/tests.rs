@@ -11,7 +11,10 @@ use rand::{RngExt as _, SeedableRng as _};
 
 use crate::increments::Head;
 use crate::manifest::{self, FirstChange, FirstEvent, Manifest, Times};
-use crate::{BackupError, Folder, Job, Keep, Point, Repository, Selection, choose, prune};
+use crate::{
+    BackupError, Folder, Job, Keep, LostEvents, Point, Promotion, Replacement, Repository,
+    Selection, Stage, choose, prune, tidy,
+};
 
 const SEEDS: u64 = 60;
 const SEALS: usize = 24;
@@ -65,6 +68,10 @@ impl Model {
             let rolls_back = rng.random_bool(0.06);
             if rolls_back {
                 model.take_over(rng.random_range(0..model.seals.len()));
+                if rng.random_bool(0.5) {
+                    model.seal();
+                    model.back_up().await;
+                }
             }
             for _ in 0..rng.random_range(1..4) {
                 model.now_us += rng.random_range(0..4);
@@ -93,12 +100,13 @@ impl Model {
         self.seals.push(self.state.clone());
     }
 
-    /// Continues from volumes with an earlier seal.
+    /// Continues from volumes with an earlier seal. That is no change.
     fn take_over(&mut self, seal: usize) {
         self.seals.truncate(seal + 1);
         self.state = self.seals[seal].clone();
         self.generation += 1;
-        self.change(false);
+        self.now_us += 1;
+        self.truth.insert(self.now_us, self.state.clone());
     }
 
     fn manifest(&self, previous: Option<&Uploaded>) -> Manifest {
@@ -208,7 +216,9 @@ impl Model {
             let says = |text| notices.iter().any(|it| it.contains(text));
             let found = &self.points.iter().find(|it| it.id == id).unwrap().state;
             assert!(restorable.iter().any(|it| it.state == *found), "{context}");
-            assert!(found == wanted || (!is_possible && !notices.is_empty()), "{context}");
+            // No point has the time of a take-over.
+            let may_differ = !is_possible || says("recovery gave up");
+            assert!(found == wanted || (may_differ && !notices.is_empty()), "{context}");
             assert!(events(found).iter().all(|it| *it <= time_us), "{context}");
             let names_events = says("may lack events") || says("only up to");
             assert!(events(found) == events(wanted) || names_events, "{context}");
@@ -227,7 +237,10 @@ async fn quiet_times_are_exact_and_silent() {
         let silent = model.check(seed, &model.objects().await).await;
         let pairs = model.points.windows(2);
         for pair in pairs.filter(|it| it[0].manifest.generation == it[1].manifest.generation) {
-            let times = 1..pair[1].manifest.created_us;
+            let generation = pair[0].manifest.generation;
+            let first = model.points.iter().find(|it| it.manifest.generation == generation);
+            let known_from = if generation == 0 { 1 } else { first.unwrap().manifest.created_us };
+            let times = known_from..pair[1].manifest.created_us;
             for quiet_us in times.filter(|it| *model.state_at(*it) == pair[0].state) {
                 assert!(silent.contains(&quiet_us), "seed {seed}, time {quiet_us}");
             }
@@ -252,6 +265,28 @@ async fn lost_objects_give_no_silently_wrong_state() {
         }
         model.check(seed, &intact).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn tidying_checks_lost_events_under_its_lock() {
+    let model = Model::random(&mut StdRng::seed_from_u64(0)).await;
+    let promotion = Promotion {
+        cluster_id: "successor".to_owned(),
+        volume_id: String::new(),
+        node_name: String::new(),
+        stage: Stage::Final,
+        position: Some(0),
+    };
+    model.folder.announce(0, &promotion, false).await.unwrap();
+    let replacement = Replacement { generation: 0, promotion };
+    let run = async |lost_events| {
+        tidy(&model.folder, "v", &replacement, lost_events, false, &Job::unobserved()).await
+    };
+    let before = model.objects().await;
+    run(LostEvents::Keep).await.unwrap_err();
+    assert_eq!(model.objects().await, before);
+    run(LostEvents::Discard).await.unwrap();
+    assert!(model.restorable(&model.objects().await).is_empty());
 }
 
 #[tokio::test(start_paused = true)]

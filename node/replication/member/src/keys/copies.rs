@@ -137,8 +137,9 @@ async fn write_table(
     let write = move || async move {
         let folder = own_node.open_location(&url)?.folder(&identity.cluster_id);
         let Some(generation) = folder.generation_for(own).await? else { return Ok(None) };
-        if folder.is_tidied().await {
-            return Ok(None);
+        match folder.check_not_tidied().await {
+            Err(BackupError::Tidied { .. }) => return Ok(None),
+            checked => checked?,
         }
         let lineage = Lineage { generation, epoch: identity.epoch };
         let done = last.filter(|last| last.0 == lineage).map(|last| last.1);

@@ -40,6 +40,8 @@ pub(super) struct Observation<'a> {
     pub is_current: bool,
     /// Whether a poll since the request has ended, also with an error.
     pub has_polled: bool,
+    /// Whether this node has written a promotion to the location, perhaps before a restart.
+    pub has_announced: bool,
 }
 
 /// What the standby does next.
@@ -76,7 +78,8 @@ enum Phase {
     /// The location has it, so the source closes if it can upload its last state.
     AwaitingLastIncrement { generation: u64 },
     /// The loss is approved, but the location has not accepted that yet. The standby repeats it until this time.
-    RepeatingApproval { generation: u64, until: Duration },
+    /// A restart loses the generation.
+    RepeatingApproval { generation: Option<u64>, until: Duration },
     /// The location has it with an approved loss, so the source closes in any case. It may serve until this time.
     ClosingSource { generation: u64, until: Duration },
 }
@@ -85,9 +88,10 @@ impl Phase {
     const fn generation(self) -> Option<u64> {
         match self {
             Self::CatchingUp => None,
-            Self::AwaitingLastIncrement { generation }
-            | Self::RepeatingApproval { generation, .. }
-            | Self::ClosingSource { generation, .. } => Some(generation),
+            Self::RepeatingApproval { generation, .. } => generation,
+            Self::AwaitingLastIncrement { generation } | Self::ClosingSource { generation, .. } => {
+                Some(generation)
+            }
         }
     }
 }
@@ -131,7 +135,7 @@ impl PromotionJudge {
             }
         };
         if is_due {
-            Action::Announce { is_first: self.phase == Phase::CatchingUp }
+            Action::Announce { is_first: self.phase.generation().is_none() }
         } else if self.is_quiet(seen) {
             Action::OfferLoss
         } else {
@@ -160,9 +164,12 @@ impl PromotionJudge {
                 self.is_quiet(seen)
             }
             Announcement::Postponed => {
+                let generation = self.phase.generation();
                 match self.phase {
                     // A source that cannot upload serves until the location has the approval.
-                    Phase::AwaitingLastIncrement { generation } if seen.is_approved() => {
+                    Phase::CatchingUp | Phase::AwaitingLastIncrement { .. }
+                        if seen.is_approved() && (seen.has_announced || generation.is_some()) =>
+                    {
                         let until = seen.elapsed + self.quiet_time;
                         self.phase = Phase::RepeatingApproval { generation, until };
                         return Action::Wait;

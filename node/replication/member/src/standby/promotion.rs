@@ -86,6 +86,7 @@ async fn pursue(running: &Running) -> Decision {
             fetched_bytes: is_following.then(|| node.shared.standby.progress.borrow().bytes_done),
             is_current,
             has_polled: has_polled(),
+            has_announced: request.is_announced,
         };
         let mut action = judge.step(&seen);
         let mut is_announced = false;

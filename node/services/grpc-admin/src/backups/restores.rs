@@ -217,8 +217,14 @@ async fn select(folder: &Folder, point: &Point) -> Result<Selection, BackupError
         notices.push(format!("{}: later events are only in its backups", replaced_by(id)));
     }
     if manifest.needs_keys {
-        for id in folder.successors_since(manifest.generation).await {
-            notices.push(format!("{}: repeat the erasures that it has made", replaced_by(id)));
+        match folder.successors_since(manifest.generation).await {
+            Ok(ids) => notices.extend(
+                ids.into_iter()
+                    .map(|id| format!("{}: repeat the erasures that it has made", replaced_by(id))),
+            ),
+            Err(error) => notices.push(format!(
+                "if another store has replaced this one, repeat the erasures that it has made: {error}"
+            )),
         }
     }
     Ok(selection)

@@ -2,7 +2,7 @@
 
 use reckon_api::v1;
 use reckon_backup::{
-    self as backup, BackupError, Folder, Job, Point, Removed, Replacement, Repository, Stage,
+    self as backup, BackupError, Job, LostEvents, Point, Removed, Replacement, Repository,
     Thoroughness,
 };
 use reckon_raft::Member;
@@ -17,7 +17,7 @@ struct Tidying {
     cluster_id: String,
     /// Those of this store and of its predecessors.
     own_ids: Vec<String>,
-    discard_lost_events: bool,
+    lost_events: LostEvents,
 }
 
 impl BackupsService {
@@ -36,7 +36,8 @@ impl BackupsService {
         })?;
         let predecessors = succession.predecessors.into_iter().map(|it| it.cluster_id);
         let own_ids = predecessors.chain([member.identity().cluster_id.clone()]).collect();
-        let tidying = Tidying { cluster_id, own_ids, discard_lost_events };
+        let lost_events = if discard_lost_events { LostEvents::Discard } else { LostEvents::Keep };
+        let tidying = Tidying { cluster_id, own_ids, lost_events };
         // First the quick refusals. They are repeated, because the source may upload lost events meanwhile.
         let early = tidying.clone();
         let checking =
@@ -51,7 +52,7 @@ impl BackupsService {
             };
             let folder = repository.folder(&tidying.cluster_id);
             let Removed { ids, files, bytes, .. } =
-                backup::tidy(&folder, &volume_id, &replacement, dry_run, &job).await?;
+                backup::tidy(&folder, &volume_id, &replacement, lost_events, dry_run, &job).await?;
             Ok(Ok(v1::TidyBackupsResponse {
                 cluster_id: tidying.cluster_id,
                 removed: ids,
@@ -97,7 +98,7 @@ impl Tidying {
         &self,
         repository: &Repository,
     ) -> Result<Result<Replacement, Status>, BackupError> {
-        let Self { cluster_id, own_ids, discard_lost_events } = self;
+        let Self { cluster_id, own_ids, lost_events } = self;
         let folder = repository.folder(cluster_id);
         let replacement = folder.replacement().await?;
         let Some(replacement) = replacement.filter(|it| own_ids.contains(&it.promotion.cluster_id))
@@ -106,7 +107,9 @@ impl Tidying {
                 format!("has no promotion by which this store has replaced the store {cluster_id}");
             return Ok(Err(invalid("url", &what)));
         };
-        if !discard_lost_events && let Some(loss) = describe_loss(&folder, &replacement).await? {
+        if *lost_events == LostEvents::Keep
+            && let Some(loss) = folder.describe_loss(&replacement.promotion).await?
+        {
             let what = format!(
                 "is needed: the backups of {cluster_id} {loss}; restore and export these first"
             );
@@ -114,21 +117,4 @@ impl Tidying {
         }
         Ok(Ok(replacement))
     }
-}
-
-/// `None`: the successor has all events of the folder, or an interrupted call has given them up already.
-async fn describe_loss(
-    folder: &Folder,
-    replacement: &Replacement,
-) -> Result<Option<String>, BackupError> {
-    let newest =
-        folder.newest_point().await?.filter(|_| replacement.promotion.stage != Stage::Tidied);
-    Ok(newest.and_then(|newest| match replacement.promotion.position.zip(newest.manifest) {
-        Some((kept, newest)) if newest.position <= kept => None,
-        Some((kept, newest)) => Some(format!(
-            "have the events at the positions {kept} to {}, which the promotion has lost",
-            newest.position - 1
-        )),
-        None => Some("may have events that the promotion has lost".to_owned()),
-    }))
 }

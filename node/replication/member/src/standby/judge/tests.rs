@@ -22,6 +22,7 @@ fn at(second: u64, point: &'static str, approved: &'static str) -> Observation<'
         fetched_bytes: Some(0),
         is_current: true,
         has_polled: true,
+        has_announced: false,
     }
 }
 
@@ -112,6 +113,16 @@ fn approval_without_the_location_needs_one_poll() {
     check(&[
         (Observation { has_polled: false, ..at(0, "a", "a") }, Some(Postponed), Wait),
         (at(1, "a", "a"), Some(Postponed), LOSSY),
+    ]);
+}
+
+#[test]
+fn restarted_standby_repeats_its_approval() {
+    let at = |second| Observation { has_announced: true, ..at(second, "a", "a") };
+    check(&[
+        (at(0), Some(Postponed), Wait),
+        (at(14), Some(Postponed), Wait),
+        (at(15), Some(Postponed), LOSSY),
     ]);
 }
 
