@@ -116,6 +116,7 @@ impl Repairer {
         let membership = decode_membership(&own.membership).map_err(RepairError::Membership)?;
         let sources = self.other_members(&membership);
         if self.has_damaged_files() {
+            tracing::error!(files = ?self.damaged_files(), "files are damaged; the start waits for their repair");
             history::record_log(&self.fetcher.store, log).await.map_err(RepairError::Log)?;
         }
         let give_up = Instant::now() + limits::REPAIR_BEFORE_START_MAX;

@@ -24,7 +24,7 @@ impl Store {
         self.fence_unchanged(&self.shared.changes.lock(), name)
     }
 
-    fn fence_unchanged(&self, _no_change: &Changes, name: &str) -> bool {
+    pub(super) fn fence_unchanged(&self, _no_change: &Changes, name: &str) -> bool {
         let checkpoint = self.checkpoint();
         let mut files = checkpoint.iter().flat_map(|checkpoint| checkpoint.files());
         let Some(file) = files.find(|file| file.name == name) else { return false };

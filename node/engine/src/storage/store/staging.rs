@@ -234,7 +234,8 @@ impl Store {
     }
 
     /// Opens a file to send it to a peer. Returns `None` if the file is fenced, or if it is neither part of
-    /// the state nor kept by a pin or a view.
+    /// the state nor kept by a pin or a view. Fences a file that is missing or has another size: its readers may not
+    /// notice that, because they keep it open.
     pub fn open_for_sending(&self, wanted: &FileMeta) -> Result<Option<SealedFile>, StoreError> {
         let changes = self.shared.changes.lock();
         let kept = changes.obsolete.iter().any(|obsolete| obsolete.path() == wanted.name);
@@ -243,8 +244,19 @@ impl Store {
         if self.shared.is_fenced(&wanted.name) || !(kept || part) {
             return Ok(None);
         }
-        let file = self.shared.volume.open(&wanted.name).map_err(StoreError::io(&wanted.name))?;
-        Ok(Some(SealedFile { meta: wanted.clone(), file }))
+        let opened = self.shared.volume.open(&wanted.name).and_then(|it| Ok((it.bytes()?, it)));
+        match opened {
+            Ok((bytes, file)) if bytes == wanted.bytes => {
+                Ok(Some(SealedFile { meta: wanted.clone(), file }))
+            }
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(StoreError::io(&wanted.name)(error))
+            }
+            _ => {
+                self.fence_unchanged(&changes, &wanted.name);
+                Ok(None)
+            }
+        }
     }
 }
 

@@ -33,6 +33,21 @@ fn sealed_state_survives_restart() {
 }
 
 #[test]
+fn sending_fences_a_missing_or_cut_file() {
+    let (disk, store, _model) = sealed(2);
+    let checkpoint = store.checkpoint().unwrap();
+    let [missing, cut] = [0, 1].map(|index| checkpoint.records[index].file.clone());
+    assert!(store.open_for_sending(&missing).unwrap().is_some());
+    disk.remove(&missing.name).unwrap();
+    disk.remove(&cut.name).unwrap();
+    disk.create(&cut.name).unwrap();
+    for file in [&missing, &cut] {
+        assert!(store.open_for_sending(file).unwrap().is_none());
+    }
+    assert_eq!(store.fenced(), [missing, cut]);
+}
+
+#[test]
 fn seal_out_of_order_is_refused() {
     let (_disk, store, mut model) = sealed(2);
     let batch = model.batch(5);
