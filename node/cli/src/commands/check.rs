@@ -7,7 +7,7 @@ use reckon_api::{Client, v1};
 use crate::failure::Failure;
 use crate::format::{FAINT, STRONG};
 use crate::output::report::{PrintedReport, check_kind, result};
-use crate::output::{self, Output, print_status_line};
+use crate::output::{self, Output, print_wait};
 
 /// Check now whether all members agree.
 #[derive(Debug, clap::Args)]
@@ -90,7 +90,7 @@ impl WatchStatus {
                     }
                 }
                 Err(error) if error.retryable() => {
-                    print_status_line(&format!("waiting for the store: {error}"));
+                    print_wait(&error);
                 }
                 Err(error) => return Err(error.into()),
             }

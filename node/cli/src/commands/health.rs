@@ -10,7 +10,7 @@ use crate::arguments::time::duration;
 use crate::failure::Failure;
 use crate::format::{FAINT, STRONG};
 use crate::output::member_health::{PrintedMemberHealth, state};
-use crate::output::{self, Output, memory, print_status_line};
+use crate::output::{self, Output, memory, print_wait};
 
 /// Show the results of a node's health probes, probe members now, or change the probe settings.
 #[derive(Debug, clap::Args)]
@@ -159,7 +159,7 @@ async fn watch(client: &Client, output: &mut Output) -> Result<(), Failure> {
             Ok(Message::Notice(notice)) => print_notice(&notice, output)?,
             Ok(Message::Memory(notice)) => memory::print_notice(&notice, output)?,
             Err(error) if error.retryable() => {
-                print_status_line(&format!("waiting for the store: {error}"));
+                print_wait(&error);
             }
             Err(error) => return Err(error.into()),
         }

@@ -9,7 +9,7 @@ use crate::arguments::consistency::ConsistencyArgs;
 use crate::failure::Failure;
 use crate::format::{FAINT, STRONG};
 use crate::output::words::enforcement_name;
-use crate::output::{self, Output, print_status_line};
+use crate::output::{self, Output, print_wait};
 
 /// Print changes of streams and subscriptions until interrupted: created, changed or deleted.
 #[derive(Debug, clap::Args)]
@@ -98,7 +98,7 @@ impl Watch {
                 }
                 Err(error) if error.retryable() => {
                     output.flush()?;
-                    print_status_line(&format!("waiting for the store: {error}"));
+                    print_wait(&error);
                 }
                 Err(error) => return Err(error.into()),
             }

@@ -9,7 +9,7 @@ use crate::failure::Failure;
 use crate::format::{FAINT, STRONG};
 use crate::output::failures::Failures;
 use crate::output::removed::{OVERTAKEN, report_doubt, report_left_out};
-use crate::output::{self, Output, print_status_line};
+use crate::output::{self, Output, print_wait};
 
 /// The maximum number of characters of an event's data in the text format.
 const DATA_SHOWN_MAX: usize = 120;
@@ -119,7 +119,7 @@ pub async fn print_until(
             }
             Err(error) if error.retryable() => {
                 output.flush()?;
-                print_status_line(&format!("waiting for the store: {error}"));
+                print_wait(&error);
             }
             Err(error) => return Err(error.into()),
         }

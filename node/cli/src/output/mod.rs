@@ -13,9 +13,11 @@ pub mod uncovered;
 pub mod words;
 
 use std::io::{self, BufWriter, IsTerminal as _, Write};
+use std::sync::Once;
 
 use anstyle::Style;
 use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
+use reckon_api::Reason;
 pub use reckon_program::logging;
 use serde::Serialize;
 
@@ -112,9 +114,7 @@ impl Output {
     /// Says on standard error what an answer lacks, after the output so far.
     pub fn notice(&mut self, text: &str) -> Result<(), Failure> {
         self.flush()?;
-        let text = &reckon_security::secrets::hide(text);
-        // A notice that cannot be written must not end the command.
-        let _ = writeln!(io::stderr().lock(), "notice: {}", escape_control(text));
+        print_notice(text);
         Ok(())
     }
 
@@ -182,6 +182,23 @@ pub fn print_status_line(text: &str) {
         // A status line that cannot be written must not end the command.
         let _ = writeln!(stderr, "{line}");
     }
+}
+
+/// Shows why a command that follows the store has to wait. A replaced store does not return, so that is a notice, which
+/// also a log gets, once.
+pub fn print_wait(error: &reckon_api::client::Error) {
+    static REPLACED: Once = Once::new();
+    let text = format!("waiting for the store: {error}");
+    if error.reason() == Some(Reason::StoreReplaced) && !io::stderr().is_terminal() {
+        REPLACED.call_once(|| print_notice(&text));
+    }
+    print_status_line(&text);
+}
+
+fn print_notice(text: &str) {
+    let text = &reckon_security::secrets::hide(text);
+    // A notice that cannot be written must not end the command.
+    let _ = writeln!(io::stderr().lock(), "notice: {}", escape_control(text));
 }
 
 #[cfg(test)]

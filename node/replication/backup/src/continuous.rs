@@ -6,6 +6,7 @@ use reckon_engine::engine::Incarnation;
 use reckon_engine::engine::keys::Keys;
 use reckon_engine::storage::{Checkpoint, Increment, Sealed, StoreError};
 
+use crate::alive::{Alive, SignOfLife};
 use crate::create::{Previous, Source, create_manifest, without_keys};
 use crate::digest;
 use crate::error::BackupError;
@@ -13,7 +14,6 @@ use crate::increments::{Head, IncrementWriter};
 use crate::job::Job;
 use crate::keys::GrowingPages;
 use crate::manifest::{File, Manifest};
-use crate::promotion::{Alive, SignOfLife};
 use crate::repository::Folder;
 use crate::restore::fetch_last_checkpoint;
 use crate::select::{Point, choose_intact};

@@ -113,15 +113,17 @@ impl Follower {
     }
 
     /// Returns the time of the source's sign of life. Fails while the source has changes that only its next backup will
-    /// have.
+    /// have, or that the location has lost.
     pub async fn check_source(&self) -> Result<u64, BackupError> {
-        let (sign, generation) = try_join!(self.folder.sign_of_life(), self.folder.generation())?;
-        let is_behind = |own: &Manifest| {
-            generation > Some(own.generation)
+        let (alive, generation) = try_join!(self.folder.read_alive(), self.folder.generation())?;
+        let sign = alive.sign;
+        if let Some(Followed { manifest: own, .. }) = Followed::of(&self.store) {
+            if generation > Some(own.generation)
                 || (sign.makes_backup && sign.time_us > own.created_us)
-        };
-        if Followed::of(&self.store).is_some_and(|own| is_behind(&own.manifest)) {
-            return Err(BackupError::AwaitsBackup);
+            {
+                return Err(BackupError::AwaitsBackup);
+            }
+            self.folder.check_end_by(&alive, &own).await?;
         }
         Ok(sign.time_us)
     }

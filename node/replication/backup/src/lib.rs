@@ -8,6 +8,7 @@
 //! This module does not depend on Raft or requests. Its callers pass a pinned checkpoint to back up, or an
 //! empty volume to restore to.
 
+mod alive;
 mod connection;
 mod continuous;
 mod create;
@@ -35,6 +36,7 @@ mod timeline;
 mod upload;
 mod verify;
 
+pub use alive::SignOfLife;
 pub use connection::aws::aws_endpoint;
 pub use continuous::{Tail, Uploader};
 pub use create::{Created, Source, create};
@@ -49,7 +51,7 @@ pub use owner::Lineage;
 pub use place::NewPlace;
 pub use plan::chain::Chain;
 pub use plan::removal::Keep;
-pub use promotion::{Promotion, Replacement, SignOfLife, Stage};
+pub use promotion::{Promotion, Replacement, Stage};
 pub use prune::{LostEvents, Removed, delete, prune, tidy};
 pub use repository::{Folder, Repository};
 pub use restore::{check_fetch, check_point, fetch};

@@ -1,7 +1,6 @@
-//! The files by which a store and its standbys communicate.
+//! The files by which a standby closes its source.
 //!
 //! ```text
-//! alive.json                                 when the store last reached the folder without an increment
 //! promoted.json, promoted-{generation}.json  the standby that replaces the store
 //! ../{cluster id}.replaced.json              the tombstone: a copy of the promotion, in case the folder is deleted
 //! ```
@@ -19,8 +18,6 @@ use serde::{Deserialize, Serialize};
 use crate::connection::Purpose;
 use crate::error::BackupError;
 use crate::repository::Folder;
-
-const ALIVE: &str = "alive.json";
 
 /// The node that founds the successor of a store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -65,23 +62,6 @@ impl Promotion {
     fn into_successor(self) -> Option<String> {
         (self.stage > Stage::Planned).then_some(self.cluster_id)
     }
-}
-
-#[derive(Debug, Clone, Copy, Default, Serialize, Deserialize)]
-pub struct SignOfLife {
-    /// In microseconds since 1970 UTC.
-    pub time_us: u64,
-    /// The store cannot continue the newest point. Otherwise it had nothing to upload.
-    pub makes_backup: bool,
-}
-
-/// The contents of `alive.json`.
-#[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Alive {
-    #[serde(flatten)]
-    pub sign: SignOfLife,
-    /// The store still had the state of the points whose ids begin with this text.
-    pub unchanged_since: Option<String>,
 }
 
 impl Folder {
@@ -255,28 +235,6 @@ impl Folder {
         BackupError::Promoted { promotion: Box::new(promotion), is_same_standby, file }
     }
 
-    /// The time is 0 if there is none.
-    pub async fn sign_of_life(&self) -> Result<SignOfLife, BackupError> {
-        Ok(self.get_json(&self.path.clone().join(ALIVE)).await?.unwrap_or_default())
-    }
-
-    pub async fn write_sign_of_life(&self, sign: SignOfLife) -> Result<(), BackupError> {
-        self.write_alive(&Alive { sign, unchanged_since: None }).await
-    }
-
-    /// When the store last confirmed that it had the state of a point.
-    pub(crate) async fn unchanged_until(&self, id: &str) -> Result<Option<u64>, BackupError> {
-        let alive: Option<Alive> = match self.get_json(&self.path.clone().join(ALIVE)).await {
-            Err(BackupError::Damaged { .. }) => None,
-            read => read?,
-        };
-        Ok(alive.and_then(|it| id.starts_with(&it.unchanged_since?).then_some(it.sign.time_us)))
-    }
-
-    pub(crate) async fn write_alive(&self, alive: &Alive) -> Result<(), BackupError> {
-        self.put(&self.path.clone().join(ALIVE), encode(alive)).await
-    }
-
     fn promotion_path(&self, generation: u64) -> Path {
         let suffix = if generation == 0 { String::new() } else { format!("-{generation}") };
         self.path.clone().join(format!("promoted{suffix}.json"))
@@ -303,17 +261,6 @@ mod tests {
 
     use super::*;
     use crate::Repository;
-
-    #[tokio::test]
-    async fn sign_of_life_confirms_only_its_point() {
-        let folder = Repository::of(Arc::new(InMemory::new())).folder("source");
-        let sign = SignOfLife { time_us: 7, makes_backup: false };
-        let unchanged_since = Some("000001-0000000004".to_owned());
-        folder.write_alive(&Alive { sign, unchanged_since }).await.unwrap();
-        assert_eq!(folder.sign_of_life().await.unwrap().time_us, 7);
-        assert_eq!(folder.unchanged_until("000001-0000000004-3").await.unwrap(), Some(7));
-        assert_eq!(folder.unchanged_until("000001-0000000003-2").await.unwrap(), None);
-    }
 
     #[tokio::test]
     async fn each_generation_has_one_founder() {

@@ -12,7 +12,8 @@ use crate::increments::Listed;
 use crate::job::Job;
 use crate::lock::Lock;
 use crate::manifest::{File, Manifest};
-use crate::plan::removal::{Keep, bases, expired};
+use crate::owner::Lineage;
+use crate::plan::removal::{self, Keep, Plan};
 use crate::promotion::Replacement;
 use crate::repository::Folder;
 use crate::select::Selection;
@@ -67,12 +68,15 @@ async fn plan_prune(
     job: &mut Job,
 ) -> Result<Removal, BackupError> {
     let mut backups = read_manifests(folder, None, job).await?;
-    let ids = expired(&backups, keep, now_us);
-    backups.retain(|(id, _)| !ids.contains(id));
-    let removal = Removal::plan(folder, ids, backups, keep.window_start_us(now_us)).await?;
+    let usable = folder.usable_files().await?;
+    let is_lost = |file: &&File| usable.get(&file.digest) != Some(&file.bytes);
+    let is_intact = |backup: &Manifest| backup.objects().find(is_lost).is_none();
+    let Plan { expired, bases } = removal::plan(&backups, keep, now_us, &is_intact);
+    backups.retain(|(id, _)| !expired.contains(id));
+    let removal = Removal::plan(folder, expired, backups, &bases).await?;
     let removes_points = !removal.ids.is_empty() || !removal.increments.is_empty();
     if let Some((id, newest)) = removal.remaining.last().filter(|_| removes_points) {
-        if let Some(File { name, .. }) = folder.lost_files(newest).await?.first() {
+        if let Some(File { name, .. }) = newest.objects().find(is_lost) {
             let why = format!(
                 "the file {name} of the newest backup is missing or damaged; make a new one before a prune"
             );
@@ -99,7 +103,8 @@ pub async fn delete(
             return Err(BackupError::NotFound(format!("there is no backup {id}")));
         }
         let remaining = read_manifests(folder, Some(id), job).await?;
-        let removal = Removal::plan(folder, vec![id.to_owned()], remaining, None).await?;
+        let bases: Vec<_> = remaining.iter().map(|(_, it)| (it.lineage(), it.seal)).collect();
+        let removal = Removal::plan(folder, vec![id.to_owned()], remaining, &bases).await?;
         removal.execute(folder, &lock, job).await
     }
     .await;
@@ -115,7 +120,7 @@ pub async fn tidy(
     dry_run: bool,
     job: &Job,
 ) -> Result<Removed, BackupError> {
-    let planning = async { Removal::plan(folder, folder.ids().await?, Vec::new(), None).await };
+    let planning = async { Removal::plan(folder, folder.ids().await?, Vec::new(), &[]).await };
     if dry_run {
         return Ok(planning.await?.summary());
     }
@@ -150,19 +155,18 @@ struct Removal {
 }
 
 impl Removal {
-    /// Lists the objects that the remaining backups do not need. Changes nothing.
+    /// Lists the objects that the remaining backups and the chains after `bases` do not need. Changes nothing.
     async fn plan(
         folder: &Folder,
         ids: Vec<String>,
         remaining: Vec<(String, Manifest)>,
-        window_start_us: Option<u64>,
+        bases: &[(Lineage, u64)],
     ) -> Result<Self, BackupError> {
         let mut files = folder.files().await?;
         for needed in remaining.iter().flat_map(|(_, manifest)| manifest.objects()) {
             files.remove(&needed.digest);
         }
-        let increments =
-            folder.increments_except_after(&bases(&remaining, window_start_us)).await?;
+        let increments = folder.increments_except_after(bases).await?;
         Ok(Self { ids, files, increments, remaining })
     }
 

@@ -7,7 +7,8 @@
 //! {prefix}/{cluster id}/files/{digest}           the files of the backups, by SHA-256; backups share them
 //! {prefix}/{cluster id}/damaged/{digest}         marks a file that the next backup must write again
 //! {prefix}/{cluster id}/increments               the seals after the backups; see `increments`
-//! {prefix}/{cluster id}/alive.json, promoted.json  what the store and its standbys tell each other; see `promotion.rs`
+//! {prefix}/{cluster id}/alive.json               the sign of life of the store; see `alive.rs`
+//! {prefix}/{cluster id}/promoted.json            the standby that replaces it; see `promotion.rs`
 //! {prefix}/{cluster id}/probe.json               written only to test writes
 //! {prefix}/{cluster id}/archives/{epoch}/{id}    archived events; backups neither use nor delete them
 //! {prefix}/{cluster id}/keys, key-pages          the key tables; see `keys`
@@ -256,11 +257,17 @@ impl Folder {
 
     /// The files of a backup that are missing, have another size, or are marked as damaged.
     pub async fn lost_files<'a>(&self, backup: &'a Manifest) -> Result<Vec<&'a File>, BackupError> {
-        let (files, damaged) = (self.files().await?, self.damaged_files().await?);
-        let is_lost = |file: &&File| {
-            files.get(&file.digest) != Some(&file.bytes) || damaged.contains(&file.digest)
-        };
-        Ok(backup.objects().filter(is_lost).collect())
+        let usable = self.usable_files().await?;
+        Ok(backup.objects().filter(|file| usable.get(&file.digest) != Some(&file.bytes)).collect())
+    }
+
+    /// Like [`Self::files`], without those that are marked as damaged.
+    pub(crate) async fn usable_files(&self) -> Result<BTreeMap<String, u64>, BackupError> {
+        let mut files = self.files().await?;
+        for digest in self.damaged_files().await? {
+            files.remove(&digest);
+        }
+        Ok(files)
     }
 
     /// Reads the first byte of a file. A listing also has the files that cold storage or a policy makes unreadable.

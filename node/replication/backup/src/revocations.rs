@@ -45,6 +45,13 @@ struct NewestLists {
     is_whole: bool,
 }
 
+impl NewestLists {
+    fn for_point(self, point: &Manifest) -> Vec<(Bytes, u64)> {
+        let known_below = |lineage| if lineage == point.lineage() { point.position } else { 0 };
+        self.intact.into_iter().map(|(lineage, list)| (list, known_below(lineage))).collect()
+    }
+}
+
 impl Folder {
     /// The highest version of a lineage.
     pub async fn revocations_version(&self, lineage: Lineage) -> Result<Option<u64>, BackupError> {
@@ -84,10 +91,9 @@ impl Folder {
     ) -> Result<SavedRevocations, BackupError> {
         // Before the lists, which precede each point.
         let mut until_us = self.revocations_known_until(point, now_us).await?;
-        let NewestLists { intact, is_whole } = self.newest_lists(point.lineage()).await?;
-        let known_below = |lineage| if lineage == point.lineage() { point.position } else { 0 };
-        let mut lists: Vec<_> =
-            intact.into_iter().map(|(lineage, list)| (list, known_below(lineage))).collect();
+        let own = self.newest_lists(point.lineage()).await?;
+        let is_whole = own.is_whole;
+        let mut lists = own.for_point(point);
         let (later_folders, knows_successors) = self.later_folders(point.generation).await;
         let mut is_readable = is_whole && knows_successors;
         for folder in later_folders {
@@ -118,6 +124,14 @@ impl Folder {
             )
         });
         Ok(SavedRevocations { lists, notice })
+    }
+
+    /// The [lists](SavedRevocations::lists) of this folder alone, for a promotion.
+    pub async fn read_own_revocations(
+        &self,
+        point: &Manifest,
+    ) -> Result<Vec<(Bytes, u64)>, BackupError> {
+        Ok(self.newest_lists(point.lineage()).await?.for_point(point))
     }
 
     /// Fails if a restore of the point would lack revocations because of damage.

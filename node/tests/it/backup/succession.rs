@@ -6,8 +6,8 @@ use http::{Method, StatusCode};
 use reckon_api::v1;
 use reckon_api::v1::keys_client::KeysClient;
 use reckon_testkit::{
-    NodeProcess, RequestFault, S3Server, Store, copy_folder, eventually, reckon, reckon_fails,
-    reckon_notices, sorted_entries,
+    NodeProcess, RequestFault, S3Server, Store, command_line, copy_folder, eventually, reckon,
+    reckon_fails, reckon_notices, sorted_entries,
 };
 
 use super::standby::{PROMOTE, request_promotion, wait_until_closed};
@@ -71,6 +71,25 @@ async fn source_serves_until_it_can_upload() {
     standby.ready().await;
     assert!(read_everything(new).await.expect("a read") == events);
     expect_successor(old).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn follower_of_closed_store_logs_the_successor() {
+    let folder = BackupFolder::new();
+    let [source, standby] = start_pair(&folder.url(), None).await;
+    switch_to(&standby).await;
+    expect_successor(&source.nodes[0]).await;
+    let log = tempfile::NamedTempFile::new().expect("a file");
+    let _following = tokio::process::Command::new(command_line())
+        .args(["read-all", "--follow", "--endpoint", &source.nodes[0].endpoint()])
+        .stderr(log.reopen().expect("a file"))
+        .kill_on_drop(true)
+        .spawn()
+        .expect("the command line starts");
+    eventually("the log names the successor", || async {
+        fs::read_to_string(log.path()).ok()?.contains("use the store successor").then_some(())
+    })
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -52,6 +52,11 @@ impl Tidy {
         if has_versions {
             output.notice("the bucket may keep versions of the deleted objects, also of keys, until they expire")?;
         }
+        if !dry_run {
+            output.notice(
+                "also delete the volumes of the replaced store: they have its keys, and release 0.2.4 would back them up again",
+            )?;
+        }
         if !output.is_json() {
             output.line(&crate::output::escape_control(&format!(
                 "the backups of the store {cluster_id}:"

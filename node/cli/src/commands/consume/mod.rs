@@ -15,7 +15,7 @@ use crate::arguments::time::duration;
 use crate::failure::Failure;
 use crate::output::events::{Shown, print};
 use crate::output::failures::Failures;
-use crate::output::{Output, print_status_line};
+use crate::output::{Output, print_status_line, print_wait};
 use crate::process::{consumer_name, termination_signal};
 
 /// Consume a subscription: print its events, or run a command for each, and acknowledge them.
@@ -92,7 +92,7 @@ impl Consume {
                 Progress::Standby(false) => print_status_line("receiving events"),
                 Progress::Interrupted(error) => match give_up.take() {
                     Some(give_up) => drop(give_up.send(error)),
-                    None => print_status_line(&format!("waiting for the store: {error}")),
+                    None => print_wait(&error),
                 },
                 _ => {}
             });

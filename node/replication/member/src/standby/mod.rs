@@ -12,9 +12,10 @@ mod task;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use reckon_api::v1;
-use reckon_backup::{Followed, Phase, Progress};
+use reckon_backup::{BackupError, Followed, Phase, Progress};
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 use reckon_engine::storage::{Standby, StandbyPromotion};
@@ -87,10 +88,14 @@ struct Report {
     intake: Option<Arc<Intake>>,
 }
 
+/// Makes the first group of a new store from saved lists of revocations. Adds a notice if that lacks some of them.
+pub type InheritRevocations =
+    fn(&Node, &[(Bytes, u64)], &mut Vec<String>) -> Result<Bytes, BackupError>;
+
 /// Starts the task of a standby, and the one that closes a source.
-pub fn start(node: &Node, metrics: &Metrics) {
+pub fn start(node: &Node, metrics: &Metrics, inherit: InheritRevocations) {
     let _on_upkeep = node.upkeep_runtime().enter();
-    spawn_task("standby", node, metrics, |node, _| task::run(node));
+    spawn_task("standby", node, metrics, move |node, _| task::run(node, inherit));
     if let Some(url) = node.options().continuous_backup_url.clone() {
         spawn_task("closure", node, metrics, move |node, _| closure::run(node, url.clone()));
     }
@@ -170,7 +175,7 @@ impl Node {
         let asked_at = Instant::now();
         self.shared.standby.requests.send_replace(());
         while self.report(|it| it.checked_at < Some(asked_at))
-            && asked_at.elapsed() < limits::PROMOTION_FIRST_POLL_TIMEOUT
+            && asked_at.elapsed() < limits::PROMOTION_CHECK_WAIT
         {
             sleep(limits::INCREMENT_LOOK_INTERVAL).await;
         }

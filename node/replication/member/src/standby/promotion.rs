@@ -127,7 +127,7 @@ async fn close_source(
     seen: &Observation<'_>,
     checks_keys: bool,
 ) -> Result<u64, BackupError> {
-    let Running { node, repository, follower } = running;
+    let Running { node, repository, follower, .. } = running;
     if !seen.is_approved() {
         within_timeout(follower.check_source()).await?;
     }

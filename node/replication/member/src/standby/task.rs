@@ -3,15 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckon_backup::{BackupError, Follower, Job, Repository, run_on_own_thread};
+use bytes::Bytes;
+use reckon_backup::{BackupError, Follower, Job, Manifest, Repository, run_on_own_thread};
 use reckon_base::limits;
 use reckon_engine::engine::{FeatureLevel, StateSummary};
 use reckon_engine::storage::{Checkpoint, Origin, Standby};
 use reckon_raft::member::StandbyUpkeep;
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
-use super::{Report, following, promotion};
+use super::{InheritRevocations, Report, following, promotion};
 use crate::node::{Founding, Node, Restored};
 
 /// The parts of a standby, on the thread of its job.
@@ -20,10 +21,11 @@ pub(super) struct Running {
     pub node: Node,
     pub repository: Repository,
     pub follower: Follower,
+    inherit: InheritRevocations,
 }
 
 /// Never returns.
-pub(super) async fn run(node: Node) {
+pub(super) async fn run(node: Node, inherit: InheritRevocations) {
     let local = &node.shared.standby;
     let mut requests = local.requests.subscribe();
     loop {
@@ -36,7 +38,7 @@ pub(super) async fn run(node: Node) {
             continue;
         };
         node.report(|it| _ = it.started_at.get_or_insert_with(Instant::now));
-        let ended = follow_and_found(&node, standby).await;
+        let ended = follow_and_found(&node, standby, inherit).await;
         drop(working);
         if let Err(error) = ended {
             tracing::warn!(error, "the standby has failed, and starts again");
@@ -47,7 +49,11 @@ pub(super) async fn run(node: Node) {
 }
 
 /// Also returns when the node joins the successor, or gets another URL or cluster id.
-async fn follow_and_found(node: &Node, standby: Standby) -> Result<(), String> {
+async fn follow_and_found(
+    node: &Node,
+    standby: Standby,
+    inherit: InheritRevocations,
+) -> Result<(), String> {
     let options = &node.options().member;
     let upkeep = StandbyUpkeep::start(node.store().clone(), options, node.shared.restart.clone());
     node.report(|it| it.intake = Some(Arc::clone(&upkeep.intake)));
@@ -63,7 +69,7 @@ async fn follow_and_found(node: &Node, standby: Standby) -> Result<(), String> {
             rewriting: Arc::clone(&upkeep.rewriting),
             installed: upkeep.checkpoints.clone(),
         };
-        let running = Running { node: own, repository, follower };
+        let running = Running { node: own, repository, follower, inherit };
         let decided = tokio::select! {
             biased;
             () = stop.cancelled() => None,
@@ -116,13 +122,19 @@ impl Running {
         let keyring = &self.node.environment().keyring;
         let checkpoint = self.follower.complete(point, keyring, &self.job()).await?;
         let manifest = &point.manifest;
+        let mut notices = Vec::from_iter(self.notice_of_tokens(&checkpoint, is_lossless));
+        let first_group = if is_lossless {
+            Bytes::new()
+        } else {
+            self.later_revocations(manifest, &mut notices).await
+        };
         let origin = Origin {
             cluster_id: manifest.cluster_id.clone(),
             backup_id: point.id.clone(),
             position: manifest.position,
             last_event_us: manifest.last_event_us,
-            notices: Vec::from_iter(self.notice_of_tokens(&checkpoint, is_lossless)),
-            first_group: bytes::Bytes::new(),
+            notices,
+            first_group,
         };
         Ok(Restored {
             checkpoint,
@@ -131,6 +143,16 @@ impl Running {
             activated: activates,
             kind: Founding::Promotion { is_lossless },
         })
+    }
+
+    /// The location may have revocations that the point lacks. Without it the promotion continues, and its notice says
+    /// to repeat them.
+    async fn later_revocations(&self, point: &Manifest, notices: &mut Vec<String>) -> Bytes {
+        let reading = self.follower.folder.read_own_revocations(point);
+        let Ok(Ok(lists)) = timeout(limits::PROMOTION_REVOCATIONS_TIMEOUT, reading).await else {
+            return Bytes::new();
+        };
+        (self.inherit)(&self.node, &lists, notices).unwrap_or_default()
     }
 
     fn notice_of_tokens(&self, checkpoint: &Checkpoint, is_lossless: bool) -> Option<String> {

@@ -88,7 +88,11 @@ pub const STANDBY_KEY_CHECK_INTERVAL: Duration = Duration::from_hours(1);
 /// The longest time between two polls of the leader for a promotion. After a longer pause, each node polls first.
 pub const PROMOTION_POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
 /// Time for which a starting node refuses clients, if the location does not tell whether there is a promotion.
-pub const PROMOTION_FIRST_POLL_TIMEOUT: Duration = Duration::from_secs(3);
+pub const PROMOTION_FIRST_POLL_TIMEOUT: Duration = Duration::from_secs(10);
+/// Time that a request for a promotion waits for a new check of the standby.
+pub const PROMOTION_CHECK_WAIT: Duration = Duration::from_secs(3);
+/// Time that a promotion with a loss waits for the revocations at the location, which may be lost too.
+pub const PROMOTION_REVOCATIONS_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time that a standby has for the file that closes its source.
 pub const PROMOTION_WRITE_TIMEOUT: Duration = Duration::from_secs(12);
 /// Time for which a promotion by hand lasts without a further call, until the source is told to close.

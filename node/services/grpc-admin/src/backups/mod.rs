@@ -81,7 +81,7 @@ impl BackupsService {
                 continuous::run(own.clone(), url.clone())
             });
         }
-        reckon_member::standby::start(&service.node, &service.metrics);
+        reckon_member::standby::start(&service.node, &service.metrics, revocations::first_group);
         service
     }
 
@@ -259,6 +259,9 @@ impl BackupsService {
         self.run_job(request.url, told, move |repository, mut job| async move {
             let folder = repository.folder_of(&cluster_id).await?;
             let selection = backup::choose_intact(&folder, &point).await?;
+            if point == Point::Latest {
+                folder.check_end(&selection.manifest).await?;
+            }
             let manifest = backup::verify(
                 &folder,
                 &selection,

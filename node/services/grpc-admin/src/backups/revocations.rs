@@ -34,16 +34,25 @@ pub(super) async fn inherit(
     folder: &Folder,
     point: &mut Selection,
 ) -> Result<Bytes, BackupError> {
-    let environment = node.environment();
-    let now_us = (environment.clock)();
+    let now_us = (node.environment().clock)();
     let saved = folder.read_revocations(&point.manifest, now_us).await?;
     // A node without a security folder checks no tokens.
     point.notices.extend(saved.notice.filter(|_| node.security().current().is_some()));
+    first_group(node, &saved.lists, &mut point.notices)
+}
+
+/// See [`reckon_member::standby::InheritRevocations`].
+pub(super) fn first_group(
+    node: &Node,
+    lists: &[(Bytes, u64)],
+    notices: &mut Vec<String>,
+) -> Result<Bytes, BackupError> {
+    let environment = node.environment();
     let Inherited { group, omitted } =
-        Inherited::of(&saved.lists, now_us, &|| (environment.new_id)())
+        Inherited::of(lists, (environment.clock)(), &|| (environment.new_id)())
             .map_err(|it| damaged(&it))?;
     if omitted > 0 {
-        point.notices.push(format!(
+        notices.push(format!(
             "the new store lacks {omitted} later revocations, because there are too many: repeat them"
         ));
     }

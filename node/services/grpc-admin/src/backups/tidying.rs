@@ -18,6 +18,8 @@ struct Tidying {
     /// Those of this store and of its predecessors.
     own_ids: Vec<String>,
     lost_events: LostEvents,
+    /// The time of the request, in microseconds since 1970 UTC.
+    asked_us: u64,
 }
 
 impl BackupsService {
@@ -37,7 +39,8 @@ impl BackupsService {
         let predecessors = succession.predecessors.into_iter().map(|it| it.cluster_id);
         let own_ids = predecessors.chain([member.identity().cluster_id.clone()]).collect();
         let lost_events = if discard_lost_events { LostEvents::Discard } else { LostEvents::Keep };
-        let tidying = Tidying { cluster_id, own_ids, lost_events };
+        let asked_us = (self.node.environment().clock)();
+        let tidying = Tidying { cluster_id, own_ids, lost_events, asked_us };
         // First the quick refusals. They are repeated, because the source may upload lost events meanwhile.
         let early = tidying.clone();
         let checking =
@@ -98,7 +101,7 @@ impl Tidying {
         &self,
         repository: &Repository,
     ) -> Result<Result<Replacement, Status>, BackupError> {
-        let Self { cluster_id, own_ids, lost_events } = self;
+        let Self { cluster_id, own_ids, lost_events, asked_us } = self;
         let folder = repository.folder(cluster_id);
         let replacement = folder.replacement().await?;
         let Some(replacement) = replacement.filter(|it| own_ids.contains(&it.promotion.cluster_id))
@@ -107,11 +110,19 @@ impl Tidying {
                 format!("has no promotion by which this store has replaced the store {cluster_id}");
             return Ok(Err(invalid("url", &what)));
         };
+        if folder.has_running_old_release(*asked_us).await? {
+            let minutes = v1::StandbyStatus::SOURCE_SILENCE_MS_MAX / 60_000;
+            let what = format!(
+                "is still used by the store {cluster_id}, whose release 0.2.4 would write its backups again; delete \
+                 that store, and repeat this after {minutes} minutes"
+            );
+            return Ok(Err(invalid("url", &what)));
+        }
         if *lost_events == LostEvents::Keep
             && let Some(loss) = folder.describe_loss(&replacement.promotion).await?
         {
             let what = format!(
-                "is needed: the backups of {cluster_id} {loss}; restore and export these first"
+                "(--discard-lost-events) is needed: the backups of {cluster_id} {loss}; restore and export these first"
             );
             return Ok(Err(invalid("discard_lost_events", &what)));
         }

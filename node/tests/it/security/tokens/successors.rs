@@ -12,6 +12,7 @@ use reckon_testkit::eventually;
 use super::revocations::first_outcome;
 use super::{by_id, policy, revoke, token_of};
 use crate::backup::support::BackupFolder;
+use crate::backup::uploads::{QUIET_TIME_VARIABLE, SHORT_QUIET_TIME_MS, increments};
 use crate::security::store::{STORE, SecureStore, now};
 
 /// A store with a continuous backup, and an empty node with its volume id.
@@ -19,6 +20,7 @@ async fn start_pair(root: &Key, url: &str) -> (SecureStore, SecureStore, String)
     let uploads = [&format!("backup.continuous_url={url}"), "backup.continuous_interval_ms=100"];
     let [source, empty] = [&uploads[..], &["formation.mode=operator"]].map(|settings| {
         let mut store = SecureStore::prepare(1, &policy(root), settings);
+        store.processes.nodes[0].set_variable(QUIET_TIME_VARIABLE, SHORT_QUIET_TIME_MS);
         store.processes.nodes[0].start();
         store
     });
@@ -33,6 +35,43 @@ async fn uploaded(store: &SecureStore) -> u64 {
             store.status(0).await.ok().filter(|it| it.feature_level == it.feature_level_max)?;
         let uploads = status.continuous_backup?;
         (uploads.seal > 0 && uploads.position == status.next_position).then_some(uploads.position)
+    })
+    .await
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Loss {
+    Refuse,
+    Approve,
+}
+
+async fn promote(
+    new: &SecureStore,
+    folder: &BackupFolder,
+    volume_id: String,
+    loss: Loss,
+) -> v1::RestoredStore {
+    let backups = BackupsClient::new(new.admin(0));
+    let request = v1::FollowBackupsRequest {
+        url: folder.url(),
+        cluster_id: "successor".to_owned(),
+        volume_id: volume_id.clone(),
+        ..Default::default()
+    };
+    backups.clone().follow_backups(request).await.unwrap();
+    eventually("the standby is promoted", || async {
+        let promotion = new.status(0).await.ok()?.standby.and_then(|it| it.promotion);
+        let nonce = promotion.filter(|_| loss == Loss::Approve).map(|it| it.loss_nonce);
+        let request = v1::PromoteStandbyRequest {
+            volume_id: volume_id.clone(),
+            activate: true,
+            approve_loss: nonce.unwrap_or_default(),
+            ..Default::default()
+        };
+        match backups.clone().promote_standby(request).await.ok()?.into_inner().state? {
+            State::Promoted(promoted) => promoted.store,
+            State::Standby(_) => None,
+        }
     })
     .await
 }
@@ -78,23 +117,25 @@ async fn planned_switch_keeps_tokens_and_revocations() {
     let (source, new, volume_id) = start_pair(&root, &folder.url()).await;
     let [prepared, lost] = [token_of(&root), token_of(&root)];
     revoke(&source, 0, by_id(&lost)).await;
-    let backups = BackupsClient::new(new.admin(0));
-    let request = v1::FollowBackupsRequest {
-        url: folder.url(),
-        cluster_id: "successor".to_owned(),
-        volume_id: volume_id.clone(),
-        ..Default::default()
-    };
-    backups.clone().follow_backups(request).await.unwrap();
-    let request = v1::PromoteStandbyRequest { volume_id, activate: true, ..Default::default() };
-    let promoted = eventually("the standby is promoted", || async {
-        match backups.clone().promote_standby(request.clone()).await.ok()?.into_inner().state? {
-            State::Promoted(promoted) => promoted.store,
-            State::Standby(_) => None,
-        }
-    })
-    .await;
+    let promoted = promote(&new, &folder, volume_id, Loss::Refuse).await;
     assert_eq!(promoted.notices, [""; 0]);
     assert_eq!(first_outcome(&new, 0, &prepared).await, Ok(()));
     assert_eq!(first_outcome(&new, 0, &lost).await, Err(Reason::Revoked));
+}
+
+#[tokio::test]
+async fn promotion_with_loss_keeps_saved_revocations() {
+    let root = Key::generate();
+    let folder = BackupFolder::new();
+    let (mut source, new, volume_id) = start_pair(&root, &folder.url()).await;
+    let earlier = increments(&folder);
+    revoke(&source, 0, v1::RevocationTarget { kind: Some(Kind::Issuer(root.did().to_owned())) })
+        .await;
+    uploaded(&source).await;
+    source.processes.nodes[0].kill();
+    for lost in increments(&folder).iter().filter(|it| !earlier.contains(it)) {
+        std::fs::remove_file(lost).unwrap();
+    }
+    promote(&new, &folder, volume_id, Loss::Approve).await;
+    assert_eq!(first_outcome(&new, 0, &token_of(&root)).await, Err(Reason::Revoked));
 }
