@@ -5,8 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::BackupError;
 use crate::manifest::{Manifest, state_of};
+use crate::owner::Lineage;
 use crate::repository::Folder;
-use crate::timeline::time;
+use crate::select::{Point, choose};
 
 const ALIVE: &str = "alive.json";
 
@@ -27,6 +28,12 @@ pub(crate) struct Alive {
     pub unchanged_since: Option<String>,
 }
 
+impl Alive {
+    pub fn confirmed_state(&self) -> Option<(Lineage, u64)> {
+        state_of(self.unchanged_since.as_ref()?)
+    }
+}
+
 impl Folder {
     /// The time is 0 if there is none.
     pub async fn sign_of_life(&self) -> Result<SignOfLife, BackupError> {
@@ -37,9 +44,11 @@ impl Folder {
         self.write_alive(&Alive { sign, unchanged_since: None }).await
     }
 
-    /// Fails if the store has confirmed a later point than `newest`, and the folder has lost that.
-    pub async fn check_end(&self, newest: &Manifest) -> Result<(), BackupError> {
-        self.check_end_by(&self.read_intact_alive().await?, newest).await
+    /// Fails if the store has had a later point than `reached`, and that cannot be restored. The sign of life reveals
+    /// this, and so do increments without their backup.
+    pub async fn check_end(&self, reached: &Manifest) -> Result<(), BackupError> {
+        let confirmed = self.read_intact_alive().await?.confirmed_state();
+        self.check_reaches(confirmed.max(self.newest_state().await?), reached).await
     }
 
     /// Whether the store has release 0.2.4 or older, and still writes here.
@@ -52,25 +61,40 @@ impl Folder {
         Ok(now_us.saturating_sub(seen_us) / 1_000 <= StandbyStatus::SOURCE_SILENCE_MS_MAX)
     }
 
-    pub(crate) async fn check_end_by(
+    /// Fails unless a restore gets the lineage and seal of `known`, or a later one.
+    pub(crate) async fn check_reaches(
         &self,
-        alive: &Alive,
-        newest: &Manifest,
+        known: Option<(Lineage, u64)>,
+        reached: &Manifest,
     ) -> Result<(), BackupError> {
-        let Some(id) = &alive.unchanged_since else { return Ok(()) };
-        let confirmed = state_of(id);
+        let is_behind = |point: &Manifest, known| (point.lineage(), point.seal) < known;
+        let Some(known) = known.filter(|it| is_behind(reached, *it)) else { return Ok(()) };
         // The point may have arrived since the caller's listing.
-        if confirmed <= Some((newest.lineage(), newest.seal))
-            || confirmed <= self.newest_point().await?.map(|it| it.state)
-        {
+        let newest = choose(self, &Point::Latest).await?.manifest;
+        if !is_behind(&newest, known) {
             return Ok(());
         }
         let what = format!(
-            "its end is missing, with any events from position {} on: the store had the point {id} at {}",
-            newest.position,
-            time(alive.sign.time_us)
+            "its end is missing, with any events from position {} on: the store has reached seal {} in epoch {}",
+            newest.position, known.1, known.0.epoch
         );
         Err(BackupError::damaged("the chain of increments", what))
+    }
+
+    /// Runs a deletion that a user has ordered. If it removes the confirmed point, that does not count as a loss.
+    pub(crate) async fn delete_on_purpose<T>(
+        &self,
+        deletion: impl Future<Output = Result<T, BackupError>>,
+    ) -> Result<T, BackupError> {
+        let alive = self.read_intact_alive().await?;
+        let is_lost =
+            async || Ok::<_, BackupError>(self.newest_state().await? < alive.confirmed_state());
+        let was_lost = is_lost().await?;
+        let deleted = deletion.await?;
+        if !was_lost && is_lost().await? {
+            self.write_sign_of_life(alive.sign).await?;
+        }
+        Ok(deleted)
     }
 
     /// When the store last confirmed that it had the state of a point.
@@ -88,10 +112,16 @@ impl Folder {
         self.put(&self.path.clone().join(ALIVE), object).await
     }
 
-    /// A damaged file counts as none, because no point depends on it.
+    async fn newest_state(&self) -> Result<Option<(Lineage, u64)>, BackupError> {
+        Ok(self.newest_point().await?.map(|it| it.state))
+    }
+
+    /// A damaged file counts as none, because no point depends on it. So does a refusal, which S3 may give for a
+    /// missing object.
     async fn read_intact_alive(&self) -> Result<Alive, BackupError> {
         match self.read_alive().await {
             Err(BackupError::Damaged { .. }) => Ok(Alive::default()),
+            Err(error) if error.is_refusal() => Ok(Alive::default()),
             read => read,
         }
     }
@@ -122,6 +152,7 @@ mod tests {
     async fn confirmed_point_reveals_a_lost_end() {
         let folder = Repository::of(Arc::new(InMemory::new())).folder("c");
         let [earlier, confirmed] = [3, 4].map(|seal| manifest(seal, 1));
+        folder.put_manifest(&earlier.encode().0, earlier.encode().1).await.unwrap();
         folder.check_end(&earlier).await.unwrap();
         let unchanged_since = Some(confirmed.id_prefix());
         folder.write_alive(&Alive { unchanged_since, ..Alive::default() }).await.unwrap();
@@ -131,6 +162,8 @@ mod tests {
 
         let (id, object) = confirmed.encode();
         folder.put_manifest(&id, object).await.unwrap();
+        folder.check_end(&earlier).await.unwrap();
+        folder.delete_on_purpose(folder.delete_manifest(&id)).await.unwrap();
         folder.check_end(&earlier).await.unwrap();
     }
 

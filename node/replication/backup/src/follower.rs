@@ -123,7 +123,7 @@ impl Follower {
             {
                 return Err(BackupError::AwaitsBackup);
             }
-            self.folder.check_end_by(&alive, &own).await?;
+            self.folder.check_reaches(alive.confirmed_state(), &own).await?;
         }
         Ok(sign.time_us)
     }

@@ -105,7 +105,7 @@ pub async fn delete(
         let remaining = read_manifests(folder, Some(id), job).await?;
         let bases: Vec<_> = remaining.iter().map(|(_, it)| (it.lineage(), it.seal)).collect();
         let removal = Removal::plan(folder, vec![id.to_owned()], remaining, &bases).await?;
-        removal.execute(folder, &lock, job).await
+        folder.delete_on_purpose(removal.execute(folder, &lock, job)).await
     }
     .await;
     lock.release(removed).await

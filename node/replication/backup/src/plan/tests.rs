@@ -264,6 +264,12 @@ async fn lost_objects_give_no_silently_wrong_state() {
             intact.remove(path);
         }
         model.check(seed, &intact).await;
+        if let Ok(Selection { manifest, .. }) = choose(&model.folder, &Point::Latest).await {
+            let last_left = model.points.iter().rfind(|it| intact.contains(&it.path)).unwrap();
+            let state = |it: &Manifest| (it.generation, it.seal);
+            let is_short = state(&manifest) < state(&last_left.manifest);
+            assert_eq!(model.folder.check_end(&manifest).await.is_err(), is_short, "seed {seed}");
+        }
     }
 }
 

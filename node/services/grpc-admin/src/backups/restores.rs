@@ -208,10 +208,11 @@ impl BackupsService {
 async fn select(folder: &Folder, point: &Point) -> Result<Selection, BackupError> {
     let mut selection = backup::choose(folder, point).await?;
     let Selection { manifest, notices, .. } = &mut selection;
-    if *point == Point::Latest
-        && let Err(lost @ BackupError::Damaged { .. }) = folder.check_end(manifest).await
-    {
-        notices.push(lost.to_string());
+    if *point == Point::Latest {
+        match folder.check_end(manifest).await {
+            Err(lost @ BackupError::Damaged { .. }) => notices.push(lost.to_string()),
+            checked => checked?,
+        }
     }
     let replaced_by =
         |id: String| format!("the store {id} has replaced the store {}", folder.cluster_id());
