@@ -4,7 +4,6 @@ use std::fs;
 
 use http::{Method, StatusCode};
 use reckon_api::v1;
-use reckon_api::v1::keys_client::KeysClient;
 use reckon_testkit::{
     NodeProcess, RequestFault, S3Server, Store, command_line, copy_folder, eventually, reckon,
     reckon_fails, reckon_notices, sorted_entries,
@@ -148,9 +147,17 @@ async fn copy_of_source_closes_after_any_tidying() {
     old.kill();
     old.start();
     eventually("the source has examined the location", || async {
-        let status = KeysClient::new(old.channel()).status(v1::KeyStatusRequest {}).await.ok()?;
-        let problem = status.into_inner().locations.pop()?.problem;
-        (problem.is_empty() || problem.contains("no folder")).then_some(())
+        let v1::StatusResponse { cluster_id, epoch, node_id, .. } = old.status().await.ok()?;
+        let envelope = Some(v1::Envelope {
+            cluster_id,
+            epoch,
+            from_node_id: node_id + 1,
+            to_node_id: node_id,
+            held_index: 0,
+        });
+        let request = v1::ReportKeysRequest { envelope, examine_again: false };
+        let report = old.peers().report_keys(request).await.ok()?.into_inner();
+        report.copies.get(&url)?.error.is_empty().then_some(())
     })
     .await;
     for emptied in
@@ -172,7 +179,9 @@ async fn copy_of_source_closes_after_any_tidying() {
     }
     let notices = reckon_notices(old, &["backup", "take-over", "--to", &url]);
     assert!(notices.contains("the store successor has replaced this one"), "{notices}");
-    append_and_upload(old, "opened").await;
+    // The command line retries until the node has read the location again.
+    reckon(old, &["append", "opened", "--type", "Opened"]);
+    uploaded(old).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

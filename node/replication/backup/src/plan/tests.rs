@@ -34,6 +34,8 @@ struct Model {
     folder: Folder,
     now_us: u64,
     generation: u64,
+    /// The time of each take-over.
+    take_overs: Vec<u64>,
     state: State,
     /// The state of each seal in the current history.
     seals: Vec<State>,
@@ -59,8 +61,9 @@ fn events(state: &State) -> Vec<u64> {
 impl Model {
     async fn random(rng: &mut StdRng) -> Self {
         let folder = Repository::of(Arc::new(InMemory::new())).folder("c");
-        let (state, seals, truth, points) = Default::default();
-        let mut model = Self { folder, now_us: 0, generation: 0, state, seals, truth, points };
+        let (take_overs, state, seals, truth, points) = Default::default();
+        let mut model =
+            Self { folder, now_us: 0, generation: 0, take_overs, state, seals, truth, points };
         model.change(true);
         model.seal();
         model.back_up().await;
@@ -106,6 +109,7 @@ impl Model {
         self.state = self.seals[seal].clone();
         self.generation += 1;
         self.now_us += 1;
+        self.take_overs.push(self.now_us);
         self.truth.insert(self.now_us, self.state.clone());
     }
 
@@ -199,7 +203,11 @@ impl Model {
         let mut silent = BTreeSet::new();
         for time_us in 1..self.now_us + 3 {
             let wanted = self.state_at(time_us);
-            let is_possible = restorable.iter().any(|it| it.state == *wanted);
+            // No point has the time of a take-over, so a generation is known only from its first point on.
+            let generation = self.take_overs.partition_point(|it| *it <= time_us) as u64;
+            let own = || restorable.iter().filter(|it| it.manifest.generation == generation);
+            let is_known = generation == 0 || own().any(|it| it.manifest.created_us <= time_us);
+            let is_possible = is_known && own().any(|it| it.state == *wanted);
             let names_wanted = |what: &str| {
                 restorable.iter().any(|it| it.state == *wanted && what.ends_with(&it.id))
             };
@@ -216,9 +224,7 @@ impl Model {
             let says = |text| notices.iter().any(|it| it.contains(text));
             let found = &self.points.iter().find(|it| it.id == id).unwrap().state;
             assert!(restorable.iter().any(|it| it.state == *found), "{context}");
-            // No point has the time of a take-over.
-            let may_differ = !is_possible || says("recovery gave up");
-            assert!(found == wanted || (may_differ && !notices.is_empty()), "{context}");
+            assert!(found == wanted || (!is_possible && !notices.is_empty()), "{context}");
             assert!(events(found).iter().all(|it| *it <= time_us), "{context}");
             let names_events = says("may lack events") || says("only up to");
             assert!(events(found) == events(wanted) || names_events, "{context}");
