@@ -208,11 +208,13 @@ async fn restore(
     use v1::restore_request::Point;
     use v1::restore_response::Message;
     let of_time = |time: Timestamp| u64::try_from(time.as_microsecond()).unwrap_or(0);
+    // Notices print an id as the command line takes it.
+    let of_id = |id: String| Point::BackupId(id.strip_prefix("id:").unwrap_or(&id).to_owned());
     let point = from
         .position
         .map(Point::Position)
         .or(from.time.map(|time| Point::TimeUs(of_time(time.0))))
-        .or(from.backup_id.map(Point::BackupId));
+        .or(from.backup_id.map(of_id));
     let request = v1::RestoreRequest {
         url: from.url,
         from_cluster_id: from.cluster_id.unwrap_or_default(),

@@ -75,8 +75,11 @@ pub fn status(observed: &Observed) -> Option<StandbyStatus> {
         loss_nonce: loss_nonce(report).map(str::to_owned),
         seen_at: whole_seconds(observed.now),
     };
+    // The status must not contradict `Ready`.
+    let lags = |status: &StandbyStatus| status.lag_seconds >= LAG_MS_MAX / 1_000;
     let stays = |before: &StandbyStatus| {
         before.loss_nonce == next.loss_nonce
+            && lags(before) == lags(&next)
             && observed.now.duration_since(before.seen_at.0) < UPDATE_INTERVAL
     };
     before.filter(stays).or(Some(next))

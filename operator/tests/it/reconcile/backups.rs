@@ -246,6 +246,16 @@ async fn notice_of_restore_is_shown_and_published() {
 }
 
 #[tokio::test]
+async fn id_from_a_notice_selects_its_point() {
+    let mut spec = three_replicas();
+    spec["restoreFrom"] = json!({ "url": "s3://backups/before", "backupID": "id:000001-7" });
+    let cluster = Cluster::with(spec).await;
+    cluster.reconcile_until("the store is ready", Cluster::ready).await;
+    let id = reckon_api::v1::restore_request::Point::BackupId("000001-7".to_owned());
+    assert_eq!(cluster.nodes.backups.restored()[0].point, Some(id));
+}
+
+#[tokio::test]
 async fn missing_backup_stalls_the_restored_store() {
     let cluster = Cluster::with(restored()).await;
     cluster.nodes.backups.refuse(&[Reason::BackupNotFound]);

@@ -150,6 +150,16 @@ fn stuck_founder_gets_the_new_specification() {
 }
 
 #[test]
+fn end_of_a_lag_is_shown_at_once() {
+    let mut observed = standby(3);
+    for (lag_ms, shown_seconds) in [(123_000, 123), (1_000, 1), (2_000, 1)] {
+        (0..3).for_each(|ordinal| report(&mut observed, ordinal).lag_ms = lag_ms);
+        observed.status.standby = standby_status(&observed);
+        assert_eq!(observed.status.standby.as_ref().unwrap().lag_seconds, shown_seconds);
+    }
+}
+
+#[test]
 fn loss_waits_for_its_approval() {
     let mut observed = promoted();
     check(&observed, &["PromoteStandby"], reason::PROMOTING);
