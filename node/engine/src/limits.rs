@@ -147,17 +147,21 @@ pub const BLOCK_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
 pub const DATED_SEALS_MAX: usize = 4_096;
 /// The number of runs, and of record files, that a start compares with their names.
 pub const START_CHECK_FILES_MAX: usize = 128;
-/// A run of release 0.2.4 or older is compared with its digest on first use, if it has at most so many bytes.
+/// Each start compares a run of release 0.2.4 or older with its digest, if it has at most so many bytes. A larger one is
+/// compared once, and its checksums are saved.
 pub const UNSTAMPED_RUN_CHECK_BYTES_MAX: u64 = 16 << 20;
-/// The same for record files. One read may use many of them.
+/// They may take the free space of the disk divided by this number. The log needs the rest.
+pub const SAVED_CHECKSUMS_FREE_SPACE_PART: u64 = 16;
+/// Such a record file is compared on first use, if it has at most so many bytes. One read may use many of them.
 pub const UNSTAMPED_RECORDS_CHECK_BYTES_MAX: u64 = 1 << 20;
-/// A larger file is compared in the background, in steps of so many bytes.
+/// A larger one is compared in the background, in steps of so many bytes.
 pub const DIGEST_CHECK_STEP_BYTES: usize = 2 << 20;
-/// So is a small file, if one of its blocks cannot be read so many times in a row.
+/// So is any file, if one of its blocks cannot be read so many times in a row. A run then counts as damaged.
 pub const DIGEST_CHECK_QUICK_ATTEMPTS: u32 = 3;
 /// If a block cannot be read in so many steps, its file counts as damaged. They take at least half a minute.
 pub const DIGEST_CHECK_READ_ATTEMPTS: u32 = 300;
-/// The checksums of compared files that a store keeps in memory. They take 32 MiB, and cover 16 GiB in blocks of 2 KiB.
+/// A store keeps the checksums of all compared runs in memory, and those of record files while it has at most so many.
+/// These take 32 MiB, and cover 16 GiB in blocks of 2 KiB.
 pub const KEPT_CHECKSUMS_MAX: usize = 8 << 20;
 
 /// Adjacent small record files are merged up to this size, in bytes. It keeps the number of files low in a large

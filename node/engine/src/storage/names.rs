@@ -12,6 +12,8 @@ pub(super) const STAGING_FOLDER: &str = "staging";
 
 /// Damaged files of the state, until they are replaced.
 pub(super) const DAMAGED_FOLDER: &str = "damaged";
+/// The checksums of large runs of older releases.
+pub(super) const CHECKSUMS_FOLDER: &str = "checksums";
 
 /// The suffix of a file that is being written.
 const UNFINISHED: &str = ".new";
@@ -92,6 +94,11 @@ pub(super) fn staged_path(name: &str) -> String {
 /// The path of a damaged file in the folder for damaged files.
 pub(super) fn damaged_path(name: &str) -> String {
     path_in(DAMAGED_FOLDER, name)
+}
+
+/// The path of the saved checksums of a run whose digest begins with these bytes.
+pub(super) fn checksums_path(digest: [u8; 8]) -> String {
+    format!("{CHECKSUMS_FOLDER}/{:016x}", u64::from_be_bytes(digest))
 }
 
 fn path_in(folder: &str, name: &str) -> String {

@@ -7,7 +7,7 @@ use super::error::ReadError;
 use super::records::RecordsReader;
 use super::run::RunReader;
 use crate::event::StoredRecord;
-use crate::limits::{START_CHECK_FILES_MAX, UNSTAMPED_RUN_CHECK_BYTES_MAX};
+use crate::limits::START_CHECK_FILES_MAX;
 
 /// A run and the records that it indexes.
 #[derive(Debug, Clone)]
@@ -76,13 +76,6 @@ impl Sealed {
         }
         for records in self.records().rev().take(START_CHECK_FILES_MAX) {
             let _ = records.len();
-        }
-        // The sizes of large runs without a stamp nearly always differ. Otherwise only the digest tells them apart.
-        for run in self.runs().filter(|run| run.bytes() > UNSTAMPED_RUN_CHECK_BYTES_MAX) {
-            let of_same_size = self.runs().filter(|other| other.bytes() == run.bytes());
-            if of_same_size.count() > 1 {
-                let _ = run.finish_digest_check();
-            }
         }
     }
 

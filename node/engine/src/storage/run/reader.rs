@@ -177,9 +177,9 @@ impl RunReader {
         self.table.verify()
     }
 
-    /// Fails if a run of an older release has the contents of another one. Reads it whole, unless that was done before.
-    pub(crate) fn finish_digest_check(&self) -> Result<(), ReadError> {
-        self.table.finish_digest_check()
+    /// Fails if a run of an older release is not known to have its digest.
+    pub(crate) fn confirm_digest(&self) -> Result<(), ReadError> {
+        self.table.confirm_digest()
     }
 
     pub(crate) fn release_filter(&self) {

@@ -46,6 +46,7 @@ use super::identity::{Identity, Origin};
 use super::names::{DAMAGED_FOLDER, RECORDS_FOLDER, RUNS_FOLDER, STAGING_FOLDER};
 use super::recovery::Recovery;
 use super::sealed::Sealed;
+use super::table::retain_saved_checksums;
 use super::terms::EntryMark;
 use super::volume::{DirectoryVolume, Volume};
 pub use content_digest::SealHash;
@@ -156,6 +157,7 @@ impl Store {
                 }
             }
         }
+        retain_saved_checksums(volume, checkpoint.iter().flat_map(|it| it.files()));
         Ok(())
     }
 

@@ -118,7 +118,7 @@ impl Store {
             return Ok(Reclaimed::default());
         };
         // The runs decide which events are dropped, and no repair would bring these back.
-        self.sealed().layers.iter().try_for_each(|layer| layer.run.finish_digest_check())?;
+        self.sealed().layers.iter().try_for_each(|layer| layer.run.confirm_digest())?;
         let reader = shared.records_reader(meta);
         let (removed, events) = count_removed(shared, &reader, removed_part)?;
         let whole = reader.amount(&meta.positions)?;

@@ -12,6 +12,7 @@ use super::super::catalogue::{Catalogue, NotCommitted};
 use super::super::checkpoint::{Checkpoint, FileMeta};
 use super::super::identity::{Identity, Origin};
 use super::super::names::{self, RECORDS_FOLDER, RUNS_FOLDER, STAGING_FOLDER};
+use super::super::table::check_received_run;
 use super::super::volume::{Volume as _, VolumeFile};
 use super::output::Output;
 use super::parts::Parts;
@@ -76,6 +77,7 @@ impl Staged {
             return Err(StoreError::Contents { file: self.meta.name });
         }
         volume.sync_folder(STAGING_FOLDER).map_err(StoreError::io(STAGING_FOLDER))?;
+        check_received_run(&self.shared.files, &self.meta);
         self.shared.changes.lock().staged.insert(self.meta.name);
         Ok(())
     }

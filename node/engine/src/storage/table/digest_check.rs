@@ -1,5 +1,5 @@
-//! Compares a file of release 0.2.4 or older with the digest in its name: a small one on first use, a large one in the
-//! background.
+//! Compares a file of release 0.2.4 or older with the digest in its name: a large record file in the background, any
+//! other file before its first use.
 //!
 //! | the file | later reads |
 //! |---|---|
@@ -16,6 +16,7 @@ use parking_lot::Mutex;
 use super::super::error::ReadError;
 use super::file::{End, TableFile};
 use super::footer::Kind;
+use super::saved_checksums::SavedChecksums;
 use super::scan::Scan;
 use crate::limits::{
     DIGEST_CHECK_QUICK_ATTEMPTS, DIGEST_CHECK_READ_ATTEMPTS, DIGEST_CHECK_STEP_BYTES,
@@ -25,6 +26,8 @@ use crate::limits::{
 /// What the digest has shown about a file.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
+    /// Held during the check on first use. Further readers wait for its result.
+    checking: Mutex<()>,
     /// A check has ended, with any result.
     is_checked: AtomicBool,
     has_digest: AtomicBool,
@@ -45,8 +48,7 @@ pub struct DigestChecks {
 #[derive(Debug)]
 pub struct DigestCheck {
     scan: Scan,
-    /// `None`: the file has too many blocks.
-    checksums: Option<Vec<u32>>,
+    checksums: Vec<u32>,
     /// Since the last block that was read.
     failed_reads: u32,
 }
@@ -96,15 +98,10 @@ impl DigestChecks {
         check.ok()
     }
 
-    /// Small files come first, and then runs: the blocks of record files are also compared with their positions.
+    /// A file whose check has failed on first use comes first.
     pub(super) fn request(&self, table: &Arc<TableFile>) {
         let mut waiting = self.waiting.lock();
-        let is_small = |other: &&Weak<TableFile>| other.upgrade().is_none_or(|it| it.is_small());
-        let place = if table.is_small() || table.kind == Kind::Run {
-            waiting.iter().take_while(is_small).count()
-        } else {
-            waiting.len()
-        };
+        let place = if table.is_checked_on_first_use() { 0 } else { waiting.len() };
         waiting.insert(place, Arc::downgrade(table));
     }
 
@@ -124,8 +121,42 @@ impl DigestChecks {
 }
 
 impl DigestCheck {
-    pub(super) fn new(table: &Arc<TableFile>, end: &End) -> Result<Self, ReadError> {
-        Ok(Self { scan: Scan::new(table, end)?, checksums: Some(Vec::new()), failed_reads: 0 })
+    /// Checks a file before its first use, or loads the checksums that an earlier check has saved.
+    pub(super) fn finish_now(table: &Arc<TableFile>, end: &End) -> Result<(), ReadError> {
+        let _one_at_a_time = table.findings.checking.lock();
+        if table.findings.is_checked() {
+            return Ok(());
+        }
+        let saved = SavedChecksums::of(table, end);
+        if let Some(saved) = &saved {
+            if let Some(checksums) = saved.load() {
+                accept(table, checksums);
+                return Ok(());
+            }
+            tracing::info!(
+                target: crate::LOG_TARGET,
+                file = table.path,
+                bytes = table.bytes,
+                "comparing an index of an older release with its digest"
+            );
+        }
+        if !Self::new(table, end)?.try_to_finish() {
+            table.request_digest_check();
+            if table.kind == Kind::Run {
+                // Nothing identifies its blocks, so a start fetches it from another member.
+                table.report();
+            }
+        }
+        if let Some(saved) = saved
+            && let Some(checksums) = table.findings.checksums.get()
+        {
+            saved.save(checksums);
+        }
+        Ok(())
+    }
+
+    fn new(table: &Arc<TableFile>, end: &End) -> Result<Self, ReadError> {
+        Ok(Self { scan: Scan::new(table, end)?, checksums: Vec::new(), failed_reads: 0 })
     }
 
     /// Reads the next [`DIGEST_CHECK_STEP_BYTES`]. Returns `false` if the check has ended, or the file has no reader any more.
@@ -152,7 +183,7 @@ impl DigestCheck {
     }
 
     /// Runs the check without pauses. Returns `false` if the disk does not deliver a block now.
-    pub(super) fn try_to_finish(&mut self) -> bool {
+    fn try_to_finish(&mut self) -> bool {
         while self.attempt_step() {
             if self.failed_reads == DIGEST_CHECK_QUICK_ATTEMPTS {
                 return false;
@@ -165,25 +196,23 @@ impl DigestCheck {
         let mut bytes = 0;
         while let Some(block) = self.scan.next_block()? {
             self.failed_reads = 0;
-            self.checksums.take_if(|it| it.len() == KEPT_CHECKSUMS_MAX);
-            if let Some(checksums) = &mut self.checksums {
-                checksums.push(block.header.crc);
-            }
+            self.checksums.push(block.header.crc);
             bytes += block.stored.len();
             if bytes >= DIGEST_CHECK_STEP_BYTES {
                 return Ok(true);
             }
         }
-        self.scan.table().findings.has_digest.store(true, Ordering::Relaxed);
-        if let Some(checksums) = self.checksums.take() {
-            let table = self.scan.table();
-            // Small runs are few, and often have equal stamps.
-            let is_small_run = table.kind == Kind::Run && table.is_small();
-            let kept_max = if is_small_run { usize::MAX } else { KEPT_CHECKSUMS_MAX };
-            table.files.digest_checks().keep(&table.findings, checksums, kept_max);
-        }
+        accept(self.scan.table(), std::mem::take(&mut self.checksums));
         Ok(false)
     }
+}
+
+/// Ends the check of a file that has its digest.
+fn accept(table: &TableFile, checksums: Vec<u32>) {
+    let kept_max = if table.kind == Kind::Run { usize::MAX } else { KEPT_CHECKSUMS_MAX };
+    table.files.digest_checks().keep(&table.findings, checksums, kept_max);
+    table.findings.has_digest.store(true, Ordering::Relaxed);
+    table.findings.is_checked.store(true, Ordering::Release);
 }
 
 #[cfg(test)]

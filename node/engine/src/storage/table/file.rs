@@ -13,10 +13,11 @@ use std::sync::{Arc, Once, OnceLock};
 use bytes::Bytes;
 
 use super::super::block::{self, BlockKind, HEADER_BYTES, Handle, Header};
+use super::super::checkpoint::FileMeta;
 use super::super::entries::Entries;
 use super::super::error::ReadError;
 use super::super::files::Files;
-use super::super::names::{Label, Stamp};
+use super::super::names::{self, Label, RUNS_FOLDER, Stamp};
 use super::super::volume::VolumeFile;
 use super::super::{blocking, records, waiting};
 use super::digest_check::{DigestCheck, Findings};
@@ -55,11 +56,30 @@ pub(super) struct End {
     pub needed_digest: Option<[u8; 8]>,
 }
 
+/// Saves the checksums of a staged file, if it is a large run of an older release. Otherwise apply would wait for them.
+pub(in super::super) fn check_received_run(files: &Files, file: &FileMeta) {
+    let label = Label::of(&file.name);
+    if label.stamp.is_some() || names::folder_of(&file.name) != RUNS_FOLDER {
+        return;
+    }
+    let path = names::staged_path(&file.name);
+    let table = TableFile::with_label(files, path, label, Kind::Run, file.bytes);
+    if table.is_large_run() {
+        // The first use repeats a check that has failed.
+        let _ = table.end();
+    }
+}
+
 impl TableFile {
     pub fn new(files: &Files, path: String, kind: Kind, bytes: u64) -> Arc<Self> {
+        let label = Label::of(&path);
+        Self::with_label(files, path, label, kind, bytes)
+    }
+
+    fn with_label(files: &Files, path: String, label: Label, kind: Kind, bytes: u64) -> Arc<Self> {
         Arc::new(Self {
             files: files.clone(),
-            label: Label::of(&path),
+            label,
             path,
             kind,
             bytes,
@@ -81,23 +101,12 @@ impl TableFile {
         }
     }
 
-    /// Compares a file of an older release with its digest now, unless a check has ended. Fails unless it has that digest.
-    pub fn finish_digest_check(self: &Arc<Self>) -> Result<(), ReadError> {
+    /// Fails if a run of an older release is not known to have its digest.
+    pub fn confirm_digest(self: &Arc<Self>) -> Result<(), ReadError> {
         if self.label.stamp.is_some() {
             return Ok(());
         }
-        let end = self.end()?;
-        if end.needed_digest.is_none() {
-            return Ok(());
-        }
-        if !self.findings.is_checked() {
-            let mut check = DigestCheck::new(self, end)?;
-            if !blocking::run(|| check.try_to_finish()) {
-                return Err(self.io(0, io::Error::other("it cannot be compared with its digest")));
-            }
-        }
-        self.refuse_other_file()?;
-        if !self.findings.has_digest() {
+        if self.end()?.needed_digest.is_some() && !self.findings.has_digest() {
             return Err(self.damaged(0, "a damaged block prevents the comparison with its digest"));
         }
         Ok(())
@@ -108,7 +117,8 @@ impl TableFile {
         let end = self.end()?;
         let raw = self.read_block_with(kind, at, &|buffer| self.read_at(at.offset, buffer))?;
         if end.needed_digest.is_some() && !self.findings.has_checksums() {
-            if !self.is_small() {
+            // Not on first use, because some calls read the footers of all record files.
+            if !self.findings.is_checked() {
                 self.request_digest_check();
             }
             self.check_same_stamp(end)?;
@@ -236,15 +246,9 @@ impl TableFile {
         let end = self.read_end()?;
         if end.needed_digest.is_some() {
             self.check_root(&end.footer)?;
-            if self.is_small() {
-                let mut check = DigestCheck::new(self, &end)?;
-                if !blocking::run(|| check.try_to_finish()) {
-                    self.request_digest_check();
-                }
+            if self.is_checked_on_first_use() {
+                blocking::run(|| DigestCheck::finish_now(self, &end))?;
                 self.refuse_other_file()?;
-            } else if self.kind == Kind::Run {
-                // Record files wait for a read of a block, because some calls read the footers of all.
-                self.request_digest_check();
             }
         }
         // Another thread may have read the same footer first.
@@ -255,15 +259,16 @@ impl TableFile {
         if self.findings.is_other_file() { Err(self.damaged(0, OTHER_FILE)) } else { Ok(()) }
     }
 
-    /// Whether a read can wait until the whole file is read.
-    pub const fn is_small(&self) -> bool {
-        match self.kind {
-            Kind::Records => self.bytes <= limits::UNSTAMPED_RECORDS_CHECK_BYTES_MAX,
-            Kind::Run => self.bytes <= limits::UNSTAMPED_RUN_CHECK_BYTES_MAX,
-        }
+    /// A large record file is identified by the positions and times of its blocks until its check. A run has none.
+    pub fn is_checked_on_first_use(&self) -> bool {
+        self.kind == Kind::Run || self.bytes <= limits::UNSTAMPED_RECORDS_CHECK_BYTES_MAX
     }
 
-    fn request_digest_check(self: &Arc<Self>) {
+    pub fn is_large_run(&self) -> bool {
+        self.kind == Kind::Run && self.bytes > limits::UNSTAMPED_RUN_CHECK_BYTES_MAX
+    }
+
+    pub fn request_digest_check(self: &Arc<Self>) {
         self.check_requested.call_once(|| self.files.digest_checks().request(self));
     }
 

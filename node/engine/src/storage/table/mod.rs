@@ -16,12 +16,15 @@ mod footer;
 mod index;
 mod reader;
 mod resident;
+mod saved_checksums;
 mod scan;
 mod writer;
 
 pub use digest_check::{DigestCheck, DigestChecks};
+pub(super) use file::check_received_run;
 pub(super) use footer::{Kind, PROPERTIES_BYTES};
 pub(super) use reader::{Seek, TableReader};
+pub(super) use saved_checksums::retain_saved_checksums;
 pub(super) use scan::Scan;
 pub use writer::Summary;
 pub(super) use writer::TableWriter;

@@ -148,9 +148,9 @@ impl TableReader {
         Scan::new(&self.file, self.file.end()?)
     }
 
-    /// See [`TableFile::finish_digest_check`].
-    pub fn finish_digest_check(&self) -> Result<(), ReadError> {
-        self.file.finish_digest_check()
+    /// See [`TableFile::confirm_digest`].
+    pub fn confirm_digest(&self) -> Result<(), ReadError> {
+        self.file.confirm_digest()
     }
 
     /// Reads and checks every byte of the file.

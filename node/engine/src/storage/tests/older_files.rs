@@ -13,6 +13,7 @@ use super::swapped::{
 use crate::event::{EventDraft, StoredRecord, encode_record};
 use crate::limits::{DIGEST_CHECK_QUICK_ATTEMPTS, UNSTAMPED_RUN_CHECK_BYTES_MAX};
 use crate::storage::block::{self, HEADER_BYTES, Header};
+use crate::storage::table::retain_saved_checksums;
 use crate::storage::volume::Volume as _;
 use crate::storage::{
     Checkpoint, FileMeta, Files, RecordsMeta, RecordsReader, RecordsWriter, RemovedPart, RunReader,
@@ -39,6 +40,10 @@ fn make_older(disk: &FaultyVolume, name: &str) -> String {
     let older = format!("{prefix}-{:016x}", u64::from_be_bytes(digest));
     disk.rename(name, &older).unwrap();
     older
+}
+
+fn checksums_path(run: &str) -> String {
+    names::checksums_path(names::Label::of(run).digest.unwrap())
 }
 
 /// Two runs with other values, but equal footers and equal sizes of all blocks.
@@ -77,38 +82,65 @@ impl Twins {
 }
 
 #[test]
-fn small_run_is_refused_on_first_use() {
-    let twins = Twins::new(SMALL);
-    twins.swap();
-    assert_damaged(twins.reader(&twins.own).len(), &twins.own);
+fn other_run_is_refused_on_first_use() {
+    for bytes in [SMALL, LARGE] {
+        let twins = Twins::new(bytes);
+        twins.swap();
+        let reader = twins.reader(&twins.own);
+        assert_damaged(reader.may_contain(&run_key(0)), &twins.own);
+        assert_damaged(reader.may_have_id(&[0; 16]), &twins.own);
+        assert_damaged(reader.confirm_digest(), &twins.own);
+    }
 }
 
 #[test]
-fn large_run_is_refused_after_background_check() {
+fn saved_checksums_replace_the_next_check() {
     let twins = Twins::new(LARGE);
+    let expected = twins.reader(&twins.own).get(&run_key(1)).unwrap();
+    // A check would meet this.
+    twins.disk.overwrite(&twins.own, 0, b"damage");
+    let restarted = twins.reader(&twins.own);
+    restarted.confirm_digest().unwrap();
+    assert_eq!(restarted.get(&run_key(1)).unwrap(), expected);
+    assert!(twins.finish_checks().is_empty());
     twins.swap();
-    let reader = twins.reader(&twins.own);
-    reader.may_have_id(&[0; 16]).unwrap();
-    reader.may_contain(&run_key(0)).unwrap();
-    twins.disk.fail(Calls::Reads, 5, 1, Fault::Eio);
-    assert_eq!(twins.finish_checks(), [&*twins.own]);
-    assert_damaged(reader.may_contain(&run_key(0)), &twins.own);
-    assert_damaged(reader.may_have_id(&[0; 16]), &twins.own);
+    assert_damaged(twins.reader(&twins.own).get(&run_key(1)), &twins.own);
 }
 
 #[test]
-fn check_is_finished_on_request_and_once() {
+fn invalid_saved_checksums_are_written_again() {
     let twins = Twins::new(LARGE);
-    let [checked, unchecked] = [(); 2].map(|()| twins.reader(&twins.own));
-    checked.finish_digest_check().unwrap();
-    unchecked.len().unwrap();
-    twins.disk.fail(Calls::Reads, 0, u64::MAX, Fault::Eio);
-    checked.finish_digest_check().unwrap();
-    assert!(unchecked.finish_digest_check().unwrap_err().retryable());
+    let [intact, foreign] = [&twins.own, &twins.other].map(|name| {
+        twins.reader(name).len().unwrap();
+        twins.disk.contents(&checksums_path(name))
+    });
+    let path = checksums_path(&twins.own);
+    let mut changed = intact.clone();
+    changed[0] ^= 1;
+    for invalid in [foreign, changed, intact[..9].to_vec(), vec![0; intact.len()], Vec::new()] {
+        twins.disk.remove(&path).unwrap();
+        twins.disk.create(&path).unwrap().write_at(0, &invalid).unwrap();
+        twins.reader(&twins.own).get(&run_key(0)).unwrap().unwrap();
+        assert_eq!(twins.disk.contents(&path), intact);
+    }
+}
 
+#[test]
+fn checksums_of_received_run_are_saved_while_needed() {
     let twins = Twins::new(LARGE);
-    twins.swap();
-    assert_damaged(twins.reader(&twins.own).finish_digest_check(), &twins.own);
+    let contents = twins.disk.contents(&twins.own);
+    let digest = *digest(&SHA256, &contents).as_ref().first_chunk().unwrap();
+    let file = FileMeta { name: twins.own.clone(), bytes: contents.len() as u64, digest };
+    let (disk, store, _model) = sealed(1);
+    let mut staged = store.stage(&file).unwrap();
+    staged.write(&contents).unwrap();
+    staged.finish().unwrap();
+    retain_saved_checksums(&disk, [&file].into_iter());
+    twins.reader(&twins.own).len().unwrap();
+    let path = checksums_path(&twins.own);
+    assert_eq!(disk.contents(&path), twins.disk.contents(&path));
+    store.remove_unlisted_files().unwrap();
+    assert!(disk.open(&path).is_err());
 }
 
 #[test]
@@ -123,11 +155,11 @@ fn scan_of_large_run_checks_its_digest() {
 }
 
 #[test]
-fn start_compares_large_runs_of_equal_size() {
+fn start_compares_large_runs() {
     let twins = Twins::new(LARGE);
     twins.swap();
     let mut sealed = Sealed::default();
-    sealed.key_runs = [&twins.own, &twins.other].map(|it| Arc::new(twins.reader(it))).into();
+    sealed.key_runs = vec![Arc::new(twins.reader(&twins.own))];
     sealed.identify_recent_files();
     assert_eq!(twins.files.reports().take(), [twins.own.clone()].into());
     assert_damaged(sealed.key_runs[0].get(&run_key(0)), &twins.own);
@@ -148,20 +180,22 @@ fn checked_run_refuses_other_blocks() {
 }
 
 #[test]
-fn unchecked_run_notices_another_footer() {
-    let twins = Twins::new(LARGE);
+fn damaged_run_notices_another_footer() {
+    let twins = Twins::new(SMALL);
+    twins.disk.overwrite(&twins.own, 0, b"damage");
     let reader = twins.reader(&twins.own);
     reader.len().unwrap();
     twins.disk.overwrite(&twins.own, reader.bytes() as usize - 5, b"other");
-    assert_damaged(reader.get(&run_key(0)), &twins.own);
+    assert_damaged(reader.get(&run_key(1)), &twins.own);
 }
 
 #[test]
 fn check_ends_with_the_last_reader() {
-    let twins = Twins::new(LARGE);
-    let reader = twins.reader(&twins.own);
-    reader.len().unwrap();
-    let mut check = twins.files.digest_checks().begin_next().unwrap();
+    let disk = FaultyVolume::default();
+    let files = files_of(&disk);
+    let reader = RecordsReader::of(&files, &write_records(&disk, 1_000, 1));
+    reader.at_or_after(0).unwrap();
+    let mut check = files.digest_checks().begin_next().unwrap();
     assert!(check.advance());
     drop(reader);
     assert!(!check.advance());
@@ -177,9 +211,11 @@ fn failed_read_does_not_skip_the_check() {
         twins.disk.fail(Calls::Reads, 3, times, Fault::Eio);
         reader.len().map(|_| reader)
     };
-    for (times, reports) in [(attempts - 1, 0), (10 * attempts, 0), (u64::MAX, 1)] {
-        let _reader = open_with_failures(times).unwrap();
-        assert_eq!(twins.finish_checks().len(), reports, "{times}");
+    for (times, reports) in [(attempts - 1, 0), (10 * attempts, 1), (u64::MAX, 1)] {
+        let reader = open_with_failures(times).unwrap();
+        assert_eq!(twins.files.reports().take().len(), reports, "{times}");
+        twins.finish_checks();
+        assert_eq!(reader.confirm_digest().is_ok(), times < u64::MAX, "{times}");
     }
     twins.swap();
     assert_damaged(open_with_failures(attempts - 1), &twins.own);
@@ -196,6 +232,8 @@ fn scan_returns_no_key_out_of_order() {
     let mut first_block = Vec::new();
     block::copy(&contents[..bytes], bytes as u64, &mut first_block);
     twins.disk.overwrite(&twins.own, bytes, &first_block);
+    // Otherwise the digest would refuse the file first.
+    twins.disk.overwrite(&twins.own, 2 * bytes, b"damage");
     let mut entries = twins.reader(&twins.own).entries().unwrap();
     entries.next().unwrap().unwrap();
     assert_damaged(entries.next().unwrap().map(drop), &twins.own);
