@@ -60,22 +60,8 @@ impl Database {
         let connected =
             connecting.await.map_err(|_elapsed| silent(target.timeout)).and_then(|it| Ok(it?));
         let (client, connection) = connected.map_err(|Problem { cause, message }| {
-            let hint = match &message {
-                it if it.contains("does not support TLS") => {
-                    "; to connect without it, add ?sslmode=disable to the URL"
-                }
-                it if it.contains("UnknownIssuer") => {
-                    "; name its CA in trustedCertificates or --postgres-ca-file"
-                }
-                it if it.contains("UnsupportedCertVersion") => {
-                    "; give it an X.509 v3 certificate with a subjectAltName"
-                }
-                _ => "",
-            };
-            cause.with(format!(
-                "cannot connect to PostgreSQL at {}: {message}{hint}",
-                target.address()
-            ))
+            let hint = hint_for(&message, &target).map(|it| format!("; {it}")).unwrap_or_default();
+            cause.with(format!("cannot connect to PostgreSQL at {}: {message}{hint}", target.host))
         })?;
         if let Some(encoding) = connection.parameter("server_encoding").filter(|it| *it != "UTF8") {
             return Err(Cause::InvalidSetting
@@ -134,6 +120,16 @@ impl Database {
 pub fn silent(timeout: Duration) -> Problem {
     Cause::DatabaseUnavailable
         .with(format!("PostgreSQL has not answered within {} s", timeout.as_secs()))
+}
+
+fn hint_for<'a>(failure: &str, target: &'a Target) -> Option<&'a str> {
+    let hints = [
+        ("does not support TLS", Some("to connect without it, add ?sslmode=disable to the URL")),
+        ("UnknownIssuer", Some("name its CA in trustedCertificates or --postgres-ca-file")),
+        ("UnsupportedCertVersion", Some("give it an X.509 v3 certificate with a subjectAltName")),
+        ("password missing", target.password_hint.as_deref()),
+    ];
+    hints.into_iter().find(|(symptom, _)| failure.contains(symptom))?.1
 }
 
 /// The server would escape other characters than ASCII, and then cut the id off.
