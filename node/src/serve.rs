@@ -95,6 +95,8 @@ async fn serve(
     let admitted_max = limits::admitted_connections_max(connections_max);
     metrics.connections().set_limits(open_files, admitted_max);
     let admitted = metrics.connections().clients().clone();
+    let starting =
+        http::serve_during_start(&http_port, metrics.clone(), limits::PROBES_WAIT_FOR_START)?;
     let http_port = Port::new(http_port, limits::HTTP_CONNECTIONS_MAX);
     let peer_port = acceptor::accept(Port::for_peers(peer_port), Side::Peers, &security);
     let client_port = Port::with_admissions(client_port, connections_max, admitted_max, admitted)
@@ -126,6 +128,7 @@ async fn serve(
         // No request was served yet; the next start replays the log again.
         () = signals.received() => return Ok(()),
     };
+    drop(starting);
 
     // `stop` ends the service of clients; `closed` ends that of peers and probes, once Raft has stopped.
     let stop = CancellationToken::new();

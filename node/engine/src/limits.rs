@@ -145,7 +145,7 @@ pub const GROUP_COMMAND_HEADER_BYTES: usize = 4;
 pub const BLOCK_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
 /// The seals for which a member remembers the times of the changes.
 pub const DATED_SEALS_MAX: usize = 4_096;
-/// The number of runs, and of record files, that a start compares with their names.
+/// The number of runs, and of record files, that a start compares with their names. It also compares all large runs.
 pub const START_CHECK_FILES_MAX: usize = 128;
 /// Each start compares a run of release 0.2.4 or older with its digest, if it has at most so many bytes. A larger one is
 /// compared once, and its checksums are saved.
@@ -161,8 +161,8 @@ pub const DIGEST_CHECK_QUICK_ATTEMPTS: u32 = 3;
 /// If a block cannot be read in so many steps, its file counts as damaged. They take at least half a minute.
 pub const DIGEST_CHECK_READ_ATTEMPTS: u32 = 300;
 /// A store keeps the checksums of all compared runs in memory, and those of record files while it has at most so many.
-/// These take 32 MiB, and cover 16 GiB in blocks of 2 KiB.
-pub const KEPT_CHECKSUMS_MAX: usize = 8 << 20;
+/// These take 32 MiB, and cover 8 GiB in blocks of 2 KiB.
+pub const KEPT_CHECKSUMS_MAX: usize = 4 << 20;
 
 /// Adjacent small record files are merged up to this size, in bytes. It keeps the number of files low in a large
 /// store, and each file small enough to be rewritten or fetched quickly.

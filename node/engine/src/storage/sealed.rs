@@ -7,7 +7,7 @@ use super::error::ReadError;
 use super::records::RecordsReader;
 use super::run::RunReader;
 use crate::event::StoredRecord;
-use crate::limits::START_CHECK_FILES_MAX;
+use crate::limits::{START_CHECK_FILES_MAX, UNSTAMPED_RUN_CHECK_BYTES_MAX};
 
 /// A run and the records that it indexes.
 #[derive(Debug, Clone)]
@@ -71,7 +71,9 @@ impl Sealed {
 
     /// Uses the newest files for the first time. Their readers compare them with their names, and report damage.
     pub(super) fn identify_recent_files(&self) {
-        for run in self.runs().rev().take(START_CHECK_FILES_MAX) {
+        // Apply must not wait for the check of a large run.
+        let large = self.runs().filter(|run| run.bytes() > UNSTAMPED_RUN_CHECK_BYTES_MAX);
+        for run in self.runs().rev().take(START_CHECK_FILES_MAX).chain(large) {
             let _ = run.len();
         }
         for records in self.records().rev().take(START_CHECK_FILES_MAX) {

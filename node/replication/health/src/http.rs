@@ -2,6 +2,7 @@
 
 use std::fmt::Debug;
 use std::io;
+use std::os::fd::AsFd as _;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,8 +14,10 @@ use axum::routing::get;
 use futures::future::BoxFuture;
 use prometheus::TEXT_FORMAT;
 use reckon_base::metrics::Metrics;
+use reckon_base::{limits, task};
 use reckon_net::port::Port;
-use tokio_util::sync::CancellationToken;
+use tokio::net::TcpListener;
+use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Time for open requests to finish once the port closes. Idle connections that stay open must not delay the stop of
 /// the node.
@@ -60,6 +63,41 @@ pub fn serve(
     })
 }
 
+/// Serves the port after `delay`, until the guard is dropped. A start may have to check or fetch large files, and a
+/// restart by the kubelet would only repeat that.
+pub fn serve_during_start(
+    listener: &TcpListener,
+    metrics: Metrics,
+    delay: Duration,
+) -> io::Result<DropGuard> {
+    let listener = TcpListener::from_std(listener.as_fd().try_clone_to_owned()?.into())?;
+    let port = Port::new(listener, limits::HTTP_CONNECTIONS_MAX);
+    let started = CancellationToken::new();
+    let guard = started.clone().drop_guard();
+    task::spawn(async move {
+        if tokio::time::timeout(delay, started.cancelled()).await.is_ok() {
+            return;
+        }
+        if let Err(error) = serve(Router::new(), port, metrics, Arc::new(Starting), started).await {
+            tracing::warn!(%error, "probes are not answered during the start");
+        }
+    });
+    Ok(guard)
+}
+
+#[derive(Debug)]
+struct Starting;
+
+impl Probes for Starting {
+    fn live(&self) -> Result<(), String> {
+        Ok(())
+    }
+
+    fn ready(&self) -> Result<(), String> {
+        Err("the node is still opening its data".to_owned())
+    }
+}
+
 async fn scrape(State(metrics): State<Metrics>) -> impl IntoResponse {
     ([(header::CONTENT_TYPE, TEXT_FORMAT)], metrics.encode())
 }
@@ -85,7 +123,7 @@ mod tests {
 
     use parking_lot::Mutex;
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-    use tokio::net::{TcpListener, TcpStream};
+    use tokio::net::TcpStream;
     use tokio::task::JoinHandle;
 
     use super::*;
@@ -154,6 +192,16 @@ mod tests {
         let served = start().await;
         let answer = fetch(served.address, "/livez").await;
         assert!(answer.starts_with("HTTP/1.1 200"), "{answer}");
+    }
+
+    #[tokio::test]
+    async fn long_start_is_live_and_not_ready() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let _starting =
+            serve_during_start(&listener, Metrics::new("orders"), Duration::ZERO).unwrap();
+        assert!(fetch(address, "/livez").await.starts_with("HTTP/1.1 200"));
+        assert!(fetch(address, "/readyz").await.starts_with("HTTP/1.1 503"));
     }
 
     #[tokio::test]

@@ -224,7 +224,8 @@ impl Fetcher {
             *counted = received.max(*counted);
         };
         let (store, meta) = (transfers.store.clone(), file.clone());
-        let mut staged = self.offload.run(move || store.stage(&meta)).await?;
+        let staging = self.offload.run(move || store.stage(&meta));
+        let mut staged = with_heartbeats(staging, || progress(0)).await?;
         progress(staged.received());
         let request = v1::FetchFileRequest {
             envelope: Some(source.envelope.clone()),
@@ -241,7 +242,7 @@ impl Fetcher {
             progress(staged.received());
         }
         // This checks the digest that the checkpoint names.
-        self.offload.run(move || staged.finish()).await?;
+        with_heartbeats(self.offload.run(move || staged.finish()), || progress(0)).await?;
         progress(file.bytes);
         Ok(())
     }
@@ -303,12 +304,30 @@ async fn gather<'a>(
     Ok(received)
 }
 
+/// To read a large file takes minutes. Without reports, the leader would cancel the installation and begin again.
+async fn with_heartbeats<T>(work: impl Future<Output = T>, mut report: impl FnMut()) -> T {
+    let mut work = std::pin::pin!(work);
+    loop {
+        match tokio::time::timeout(limits::INSTALL_HEARTBEAT_INTERVAL, &mut work).await {
+            Ok(result) => return result,
+            Err(_elapsed) => report(),
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use futures::stream;
     use reckon_log::types::{Membership, PeerNode};
 
     use super::*;
+
+    #[tokio::test(start_paused = true)]
+    async fn long_check_reports_before_the_leader_cancels() {
+        let mut reports = 0;
+        with_heartbeats(tokio::time::sleep(limits::INSTALL_STALL_MAX), || reports += 1).await;
+        assert!(reports >= 2, "{reports}");
+    }
 
     #[test]
     fn files_come_from_other_voters_too() {

@@ -65,7 +65,7 @@ impl Store {
         }
     }
 
-    /// The large files of older releases that are in use, and not compared with their digests yet.
+    /// The files of older releases that are in use, and not compared with their digests yet.
     pub fn digest_checks(&self) -> &DigestChecks {
         self.shared.files.digest_checks()
     }

@@ -23,6 +23,16 @@ use crate::limits::{
     KEPT_CHECKSUMS_MAX,
 };
 
+/// The lower half of a block's offset, and its checksum. Among millions of blocks, a checksum alone would match by chance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct PlacedChecksum(pub u64);
+
+impl PlacedChecksum {
+    pub fn new(offset: u64, checksum: u32) -> Self {
+        Self((offset << u32::BITS) | u64::from(checksum))
+    }
+}
+
 /// What the digest has shown about a file.
 #[derive(Debug, Default)]
 pub(super) struct Findings {
@@ -32,8 +42,8 @@ pub(super) struct Findings {
     is_checked: AtomicBool,
     has_digest: AtomicBool,
     is_other_file: AtomicBool,
-    /// Those of all blocks, sorted. A checksum also covers the offset of its block.
-    checksums: OnceLock<Box<[u32]>>,
+    /// Those of all blocks, sorted.
+    checksums: OnceLock<Box<[PlacedChecksum]>>,
 }
 
 /// The files of a store that wait for their check.
@@ -48,7 +58,7 @@ pub struct DigestChecks {
 #[derive(Debug)]
 pub struct DigestCheck {
     scan: Scan,
-    checksums: Vec<u32>,
+    checksums: Vec<PlacedChecksum>,
     /// Since the last block that was read.
     failed_reads: u32,
 }
@@ -76,7 +86,7 @@ impl Findings {
     }
 
     /// Whether the file may have a block with this checksum. `false` is certain.
-    pub fn may_have(&self, checksum: u32) -> bool {
+    pub fn may_have(&self, checksum: PlacedChecksum) -> bool {
         self.checksums.get().is_none_or(|known| known.binary_search(&checksum).is_ok())
     }
 }
@@ -110,7 +120,7 @@ impl DigestChecks {
     }
 
     /// Keeps the checksums of a file, if all kept ones are then at most `kept_max`.
-    fn keep(&self, findings: &Findings, mut checksums: Vec<u32>, kept_max: usize) {
+    fn keep(&self, findings: &Findings, mut checksums: Vec<PlacedChecksum>, kept_max: usize) {
         checksums.sort_unstable();
         let count = checksums.len();
         let has_room = self.kept.fetch_add(count, Ordering::Relaxed) + count <= kept_max;
@@ -196,7 +206,7 @@ impl DigestCheck {
         let mut bytes = 0;
         while let Some(block) = self.scan.next_block()? {
             self.failed_reads = 0;
-            self.checksums.push(block.header.crc);
+            self.checksums.push(PlacedChecksum::new(block.at.offset, block.header.crc));
             bytes += block.stored.len();
             if bytes >= DIGEST_CHECK_STEP_BYTES {
                 return Ok(true);
@@ -208,7 +218,7 @@ impl DigestCheck {
 }
 
 /// Ends the check of a file that has its digest.
-fn accept(table: &TableFile, checksums: Vec<u32>) {
+fn accept(table: &TableFile, checksums: Vec<PlacedChecksum>) {
     let kept_max = if table.kind == Kind::Run { usize::MAX } else { KEPT_CHECKSUMS_MAX };
     table.files.digest_checks().keep(&table.findings, checksums, kept_max);
     table.findings.has_digest.store(true, Ordering::Relaxed);
@@ -223,12 +233,12 @@ mod tests {
     fn checksums_are_kept_within_the_limit() {
         let checks = DigestChecks::default();
         let [first, second]: [Findings; 2] = Default::default();
-        checks.keep(&first, vec![9, 4], 3);
-        checks.keep(&second, vec![1, 2], 3);
-        assert_eq!([4, 5, 9].map(|it| first.may_have(it)), [true, false, true]);
-        assert!(!second.has_checksums() && second.may_have(5));
+        checks.keep(&first, [9, 4].map(PlacedChecksum).into(), 3);
+        checks.keep(&second, [1, 2].map(PlacedChecksum).into(), 3);
+        assert_eq!([4, 5, 9].map(|it| first.may_have(PlacedChecksum(it))), [true, false, true]);
+        assert!(!second.has_checksums() && second.may_have(PlacedChecksum(5)));
         checks.release(&first);
-        checks.keep(&second, vec![1, 2, 3], 3);
+        checks.keep(&second, [1, 2, 3].map(PlacedChecksum).into(), 3);
         assert!(second.has_checksums());
     }
 }

@@ -20,7 +20,7 @@ use super::super::files::Files;
 use super::super::names::{self, Label, RUNS_FOLDER, Stamp};
 use super::super::volume::VolumeFile;
 use super::super::{blocking, records, waiting};
-use super::digest_check::{DigestCheck, Findings};
+use super::digest_check::{DigestCheck, Findings, PlacedChecksum};
 use super::footer::{FOOTER_BYTES, Footer, Kind, Root};
 use super::index::read_address;
 use crate::limits;
@@ -154,7 +154,9 @@ impl TableFile {
         let damaged = |what| self.damaged(at.offset, what);
         let raw = block::decode(kind, at.offset, stored).map_err(damaged)?;
         let found = Header::read(stored).map_err(damaged)?.crc;
-        if at.checksum.is_some_and(|expected| expected != found) || !self.findings.may_have(found) {
+        if at.checksum.is_some_and(|expected| expected != found)
+            || !self.findings.may_have(PlacedChecksum::new(at.offset, found))
+        {
             return Err(damaged(OTHER_FILE));
         }
         Ok(raw)

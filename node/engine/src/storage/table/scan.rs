@@ -60,7 +60,7 @@ pub(super) struct ReadBlock {
     pub header: Header,
     /// The block as stored in the file, including its header.
     pub stored: Bytes,
-    at: Handle,
+    pub at: Handle,
     /// The decompressed contents.
     raw: Bytes,
 }

@@ -108,6 +108,19 @@ fn saved_checksums_replace_the_next_check() {
 }
 
 #[test]
+fn saved_checksums_accept_no_other_footer() {
+    let twins = Twins::new(LARGE);
+    twins.reader(&twins.own).len().unwrap();
+    let contents = twins.disk.contents(&twins.own);
+    let offset = contents.len() - FOOTER_BYTES;
+    let mut footer = contents[offset..][..FOOTER_BYTES - 4].to_vec();
+    footer[OLDER_FOOTER_BYTES - 1] ^= 1;
+    footer.extend(crc32c::crc32c(&footer).to_le_bytes());
+    twins.disk.overwrite(&twins.own, offset, &footer);
+    assert_damaged(twins.reader(&twins.own).len(), &twins.own);
+}
+
+#[test]
 fn invalid_saved_checksums_are_written_again() {
     let twins = Twins::new(LARGE);
     let [intact, foreign] = [&twins.own, &twins.other].map(|name| {
@@ -144,7 +157,7 @@ fn checksums_of_received_run_are_saved_while_needed() {
 }
 
 #[test]
-fn scan_of_large_run_checks_its_digest() {
+fn scan_of_large_run_refuses_other_blocks() {
     let twins = Twins::new(LARGE);
     let reader = twins.reader(&twins.own);
     let scan = || reader.share().entries()?.try_for_each(|entry| entry.map(drop));

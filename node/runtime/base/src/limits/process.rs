@@ -31,6 +31,8 @@ pub const LOG_CACHE_MEMORY_PART: u64 = 8;
 /// Time that a starting node waits for a volume that another process still uses: the grace period of a
 /// deleted pod.
 pub const VOLUME_WAIT: Duration = Duration::from_secs(30);
+/// Requests to the HTTP port wait for the start of the node, but at most so long.
+pub const PROBES_WAIT_FOR_START: Duration = Duration::from_mins(1);
 /// How often the node checks whether Raft has stopped. It is short enough that Kubernetes restarts the node
 /// within an election timeout.
 pub const RAFT_LOOK_INTERVAL: Duration = Duration::from_millis(100);

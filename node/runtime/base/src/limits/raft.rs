@@ -199,6 +199,8 @@ pub const FETCH_STALL_MAX: Duration = Duration::from_secs(10);
 /// Longest time without a message from a member that installs a checkpoint. It is above `FETCH_STALL_MAX`,
 /// since that member may itself wait for a chunk.
 pub const INSTALL_STALL_MAX: Duration = Duration::from_secs(20);
+/// A member that checks a fetched file repeats its progress at this interval.
+pub const INSTALL_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Largest checkpoint that is sent to another member in one message; a larger one is fetched in chunks. The
 /// rest of the message is for the envelope and an address.
