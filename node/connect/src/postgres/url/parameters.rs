@@ -46,7 +46,6 @@ const PARAMETERS: &[(&str, Option<&str>, Support)] = &[
     ("port", Some("PGPORT"), Sink),
     ("password", Some("PGPASSWORD"), Sink),
     ("passfile", Some("PGPASSFILE"), Sink),
-    ("options", Some("PGOPTIONS"), Sink),
     ("sslmode", Some("PGSSLMODE"), Sink),
     ("sslrootcert", Some("PGSSLROOTCERT"), Sink),
     ("sslcert", Some("PGSSLCERT"), Sink),
@@ -58,6 +57,7 @@ const PARAMETERS: &[(&str, Option<&str>, Support)] = &[
     ("connect_timeout", Some("PGCONNECT_TIMEOUT"), Driver),
     ("keepalives", None, Driver),
     ("load_balance_hosts", Some("PGLOADBALANCEHOSTS"), Driver),
+    ("options", Some("PGOPTIONS"), Driver),
     ("sslnegotiation", Some("PGSSLNEGOTIATION"), Driver),
     ("tcp_user_timeout", None, Driver),
     ("client_encoding", None, Irrelevant),
@@ -100,10 +100,6 @@ const PARAMETERS: &[(&str, Option<&str>, Support)] = &[
     ("sslpassword", None, UNSUPPORTED),
 ];
 
-/// Settings of the session, and the variables from which libpq takes them.
-const SETTINGS: [(&str, &str); 3] =
-    [("datestyle", "PGDATESTYLE"), ("timezone", "PGTZ"), ("geqo", "PGGEQO")];
-
 impl<'a> Parameters<'a> {
     pub fn new(pairs: Pairs, environment: Environment<'a>) -> Result<Self, Problem> {
         let mut values = BTreeMap::new();
@@ -143,9 +139,8 @@ impl<'a> Parameters<'a> {
         Some(&self.values.get("password")?.bytes)
     }
 
-    /// The variable from which the value is.
-    pub fn variable(&self, name: &str) -> Option<&'static str> {
-        self.values.get(name)?.variable
+    pub fn is_variable(&self, name: &str) -> bool {
+        self.values.get(name).is_some_and(|it| it.variable.is_some())
     }
 
     /// The named file, or else an existing one in the home folder.
@@ -162,26 +157,16 @@ impl<'a> Parameters<'a> {
         let mut config = Config::new();
         for &(name, ..) in PARAMETERS.iter().filter(|it| it.2 == Driver) {
             let Some(value) = self.get(name) else { continue };
-            accepted.push(format!("{name}='{}'", escape(value, '\'')));
+            accepted.push(format!("{name}='{}'", escape(value)));
             let refuse = |_| self.refuse(name, format!("has the invalid value {value:?}"));
             config = accepted.join(" ").parse().map_err(refuse)?;
-        }
-        let settings = SETTINGS.iter().filter_map(|(name, variable)| {
-            let value = (self.environment)(variable)?.into_string().ok()?;
-            let is_default = value.is_empty() || value.eq_ignore_ascii_case("default");
-            (!is_default).then(|| format!("-c {name}={}", escape(&value, ' ')))
-        });
-        let given = self.get("options").map(str::to_owned);
-        let options: Vec<String> = given.into_iter().chain(settings).collect();
-        if !options.is_empty() {
-            config.options(options.join(" "));
         }
         Ok(config)
     }
 
     /// Names the place from which the value is.
     pub fn refuse(&self, name: &str, what: impl Display) -> Problem {
-        Cause::InvalidSetting.with(match self.variable(name) {
+        Cause::InvalidSetting.with(match self.values.get(name).and_then(|it| it.variable) {
             Some(variable) => format!("{variable} {what}"),
             None => format!("`{name}` in the URL of PostgreSQL {what}"),
         })
@@ -203,6 +188,6 @@ impl<'a> Parameters<'a> {
     }
 }
 
-fn escape(value: &str, special: char) -> String {
-    value.replace('\\', r"\\").replace(special, &format!(r"\{special}"))
+fn escape(value: &str) -> String {
+    value.replace('\\', r"\\").replace('\'', r"\'")
 }

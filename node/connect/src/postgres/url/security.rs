@@ -16,14 +16,19 @@ pub fn choose(
     ca_file: Option<&Path>,
 ) -> Result<(SslMode, TlsSettings), Problem> {
     let trusts_system = parameters.get("sslrootcert") == Some("system");
-    let names_authorities = ca_file.is_some() || parameters.get("sslrootcert").is_some();
-    let authorities = ca_file.map(Path::to_owned).or_else(|| {
-        parameters.file("sslrootcert", ".postgresql/root.crt").filter(|_| !trusts_system)
-    });
-    let default = if host.is_loopback() && !names_authorities { "prefer" } else { "verify-full" };
-    // A variable does not weaken what the command line demands.
-    let is_overruled = ca_file.is_some() && parameters.variable("sslmode").is_some();
+    let has_url_ca =
+        parameters.get("sslrootcert").is_some() && !parameters.is_variable("sslrootcert");
+    let names_authorities = ca_file.is_some() || has_url_ca;
+    // A variable does not weaken what the URL or the command line demands.
+    let is_overruled = names_authorities && parameters.is_variable("sslmode");
     let named = parameters.get("sslmode").filter(|_| !is_overruled);
+    let root_file = match named {
+        Some(_) => parameters.file("sslrootcert", ".postgresql/root.crt"),
+        // In its default mode, libpq connects also if the file of the home folder is for another server.
+        None => parameters.get("sslrootcert").map(Into::into),
+    };
+    let authorities = ca_file.map(Path::to_owned).or(root_file.filter(|_| !trusts_system));
+    let default = if host.is_loopback() && !names_authorities { "prefer" } else { "verify-full" };
     let chosen = match named.unwrap_or(default) {
         "disable" => (SslMode::Disable, Verification::None),
         "allow" | "prefer" if !names_authorities => (SslMode::Prefer, Verification::None),

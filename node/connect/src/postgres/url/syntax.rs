@@ -28,8 +28,11 @@ fn parse_url(url: &str) -> Result<Pairs, Problem> {
     let (user, password) = credentials.split_once(':').unwrap_or((credentials, ""));
     let (addresses, database) = location.split_once('/').unwrap_or((location, ""));
     // For libpq, `db:5432/a@b` names the database `a@b`. Other passwords may have a slash.
-    let has_port = password.split_once('/').is_some_and(|(port, _)| port.parse::<u16>().is_ok());
-    let may_name_database = user.contains('/') || (has_port && database.is_empty());
+    let begins_with_addresses = credentials.split_once('/').is_some_and(|(start, _)| {
+        let mut ports = start.split(',').map(|address| split_address(address).1);
+        ports.all(|port| port.bytes().all(|it| it.is_ascii_digit()))
+    });
+    let may_name_database = user.contains('/') || (begins_with_addresses && database.is_empty());
     // A part of such a password would be taken for the host, and appear in messages.
     let may_split_password = location.contains('@') || query.contains('@');
     if may_name_database || may_split_password || url.contains(char::is_control) {

@@ -47,10 +47,10 @@ fn string_and_variables_select_the_database() {
 #[test]
 fn units_and_settings_are_those_of_libpq() {
     let text = "host=a tcp_user_timeout=1500 options='-c role=b'";
-    let config = &resolve(text, "PGCONNECT_TIMEOUT=3 PGTZ=CET", None).unwrap()[0].config;
+    let config = &resolve(text, "PGCONNECT_TIMEOUT=3", None).unwrap()[0].config;
     assert_eq!(config.get_tcp_user_timeout(), Some(&Duration::from_millis(1_500)));
     assert_eq!(config.get_connect_timeout(), Some(&Duration::from_secs(3)));
-    assert_eq!(config.get_options(), Some("-c role=b -c timezone=CET"));
+    assert_eq!(config.get_options(), Some("-c role=b"));
 }
 
 #[test]
@@ -65,6 +65,8 @@ fn other_hosts_are_verified_by_default() {
         ("localhost/app", "PGSSLMODE=require PGSSLROOTCERT=ca", None, (Require, Chain)),
         ("localhost/app", "PGSSLMODE=disable", Some("ca"), (Require, Name)),
         ("localhost/app?ssl=true", "PGSSLMODE=disable", None, (Require, Nothing)),
+        ("db/app?sslrootcert=ca", "PGSSLMODE=disable", None, (Require, Name)),
+        ("localhost/app", "PGSSLROOTCERT=ca", None, (Prefer, Nothing)),
         ("%2Frun/app", "PGSSLMODE=require", None, (Disable, Nothing)),
         ("db/app?sslmode=require&gssencmode=disable", "", None, (Require, Nothing)),
         ("db/app?sslmode=require&sslrootcert=system", "", None, (Require, Name)),
@@ -117,7 +119,7 @@ fn refusal_names_the_cause_without_the_password() {
         ("host=db password=a secret=b", "", "after the password"),
         ("postgres://app:a@secret@db/app", "", "%40"),
         ("postgres://app:a?secret=@db/app", "", "%3F"),
-        ("postgres://db:5432/a@b", "", "%2F"),
+        ("postgres://[::1],db:5432/a@b", "", "%2F"),
         ("postgres://app:secret/app", "", "`port`"),
         ("postgres://app:secret@db/app?sslmod=require", "", "`sslmod`"),
         ("postgres://app:secret@db/app?sslmode=on", "", "is \"on\""),
