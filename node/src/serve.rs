@@ -95,8 +95,7 @@ async fn serve(
     let admitted_max = limits::admitted_connections_max(connections_max);
     metrics.connections().set_limits(open_files, admitted_max);
     let admitted = metrics.connections().clients().clone();
-    let starting =
-        http::serve_during_start(&http_port, metrics.clone(), limits::PROBES_WAIT_FOR_START)?;
+    let starting = http::serve_during_start(&http_port, limits::PROBES_WAIT_FOR_START)?;
     let http_port = Port::new(http_port, limits::HTTP_CONNECTIONS_MAX);
     let peer_port = acceptor::accept(Port::for_peers(peer_port), Side::Peers, &security);
     let client_port = Port::with_admissions(client_port, connections_max, admitted_max, admitted)

@@ -17,6 +17,7 @@ use reckon_base::metrics::Metrics;
 use reckon_base::{limits, task};
 use reckon_net::port::Port;
 use tokio::net::TcpListener;
+use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 /// Time for open requests to finish once the port closes. Idle connections that stay open must not delay the stop of
@@ -41,14 +42,42 @@ pub fn serve(
     probes: Arc<dyn Probes>,
     stop: CancellationToken,
 ) -> BoxFuture<'static, io::Result<()>> {
+    let router =
+        Router::new().route("/metrics", get(scrape)).with_state(metrics).fallback_service(pages);
+    serve_probes(router, port, probes, stop)
+}
+
+/// Serves the probes after `delay`, until the guard is dropped. A start may have to check or fetch large files, and a
+/// restart by the kubelet would only repeat that. For Prometheus, the node is still down.
+pub fn serve_during_start(listener: &TcpListener, delay: Duration) -> io::Result<DropGuard> {
+    let listener = TcpListener::from_std(listener.as_fd().try_clone_to_owned()?.into())?;
+    let port = Port::new(listener, limits::HTTP_CONNECTIONS_MAX);
+    let probes = Arc::new(Starting { since: Instant::now() });
+    let started = CancellationToken::new();
+    let guard = started.clone().drop_guard();
+    task::spawn(async move {
+        if tokio::time::timeout(delay, started.cancelled()).await.is_ok() {
+            return;
+        }
+        if let Err(error) = serve_probes(Router::new(), port, probes, started).await {
+            tracing::warn!(%error, "probes are not answered during the start");
+        }
+    });
+    Ok(guard)
+}
+
+fn serve_probes(
+    other_paths: Router,
+    port: Port,
+    probes: Arc<dyn Probes>,
+    stop: CancellationToken,
+) -> BoxFuture<'static, io::Result<()>> {
     Box::pin(async move {
         let router = Router::new()
-            .route("/metrics", get(scrape))
-            .with_state(metrics)
             .route("/livez", get(live))
             .route("/readyz", get(ready))
             .with_state(probes)
-            .fallback_service(pages);
+            .fallback_service(other_paths);
         let serving = axum::serve(port, router)
             .with_graceful_shutdown(stop.clone().cancelled_owned())
             .into_future();
@@ -63,33 +92,17 @@ pub fn serve(
     })
 }
 
-/// Serves the port after `delay`, until the guard is dropped. A start may have to check or fetch large files, and a
-/// restart by the kubelet would only repeat that.
-pub fn serve_during_start(
-    listener: &TcpListener,
-    metrics: Metrics,
-    delay: Duration,
-) -> io::Result<DropGuard> {
-    let listener = TcpListener::from_std(listener.as_fd().try_clone_to_owned()?.into())?;
-    let port = Port::new(listener, limits::HTTP_CONNECTIONS_MAX);
-    let started = CancellationToken::new();
-    let guard = started.clone().drop_guard();
-    task::spawn(async move {
-        if tokio::time::timeout(delay, started.cancelled()).await.is_ok() {
-            return;
-        }
-        if let Err(error) = serve(Router::new(), port, metrics, Arc::new(Starting), started).await {
-            tracing::warn!(%error, "probes are not answered during the start");
-        }
-    });
-    Ok(guard)
-}
-
 #[derive(Debug)]
-struct Starting;
+struct Starting {
+    since: Instant,
+}
 
 impl Probes for Starting {
     fn live(&self) -> Result<(), String> {
+        if self.since.elapsed() > limits::START_TIME_MAX {
+            let seconds = limits::START_TIME_MAX.as_secs();
+            return Err(format!("the node has not opened its data within {seconds} s"));
+        }
         Ok(())
     }
 
@@ -198,10 +211,14 @@ mod tests {
     async fn long_start_is_live_and_not_ready() {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
-        let _starting =
-            serve_during_start(&listener, Metrics::new("orders"), Duration::ZERO).unwrap();
+        let _starting = serve_during_start(&listener, Duration::ZERO).unwrap();
         assert!(fetch(address, "/livez").await.starts_with("HTTP/1.1 200"));
         assert!(fetch(address, "/readyz").await.starts_with("HTTP/1.1 503"));
+        assert!(fetch(address, "/metrics").await.starts_with("HTTP/1.1 404"));
+        tokio::time::pause();
+        tokio::time::advance(limits::START_TIME_MAX).await;
+        tokio::time::resume();
+        assert!(fetch(address, "/livez").await.starts_with("HTTP/1.1 503"));
     }
 
     #[tokio::test]

@@ -225,7 +225,7 @@ impl Fetcher {
         };
         let (store, meta) = (transfers.store.clone(), file.clone());
         let staging = self.offload.run(move || store.stage(&meta));
-        let mut staged = with_heartbeats(staging, || progress(0)).await?;
+        let mut staged = with_heartbeats(staging, file.bytes, || progress(0)).await?;
         progress(staged.received());
         let request = v1::FetchFileRequest {
             envelope: Some(source.envelope.clone()),
@@ -242,7 +242,8 @@ impl Fetcher {
             progress(staged.received());
         }
         // This checks the digest that the checkpoint names.
-        with_heartbeats(self.offload.run(move || staged.finish()), || progress(0)).await?;
+        let finishing = self.offload.run(move || staged.finish());
+        with_heartbeats(finishing, file.bytes, || progress(0)).await?;
         progress(file.bytes);
         Ok(())
     }
@@ -305,14 +306,21 @@ async fn gather<'a>(
 }
 
 /// To read a large file takes minutes. Without reports, the leader would cancel the installation and begin again.
-async fn with_heartbeats<T>(work: impl Future<Output = T>, mut report: impl FnMut()) -> T {
+/// The reports end after the time of a slow disk, because the leader keeps files and log meanwhile.
+async fn with_heartbeats<T>(
+    work: impl Future<Output = T>,
+    bytes: u64,
+    mut report: impl FnMut(),
+) -> T {
     let mut work = std::pin::pin!(work);
-    loop {
+    let seconds_max = bytes / limits::DISK_BYTES_PER_SECOND_MIN;
+    for _ in 0..seconds_max / limits::INSTALL_HEARTBEAT_INTERVAL.as_secs() {
         match tokio::time::timeout(limits::INSTALL_HEARTBEAT_INTERVAL, &mut work).await {
             Ok(result) => return result,
             Err(_elapsed) => report(),
         }
     }
+    work.await
 }
 
 #[cfg(test)]
@@ -323,10 +331,14 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn long_check_reports_before_the_leader_cancels() {
-        let mut reports = 0;
-        with_heartbeats(tokio::time::sleep(limits::INSTALL_STALL_MAX), || reports += 1).await;
-        assert!(reports >= 2, "{reports}");
+    async fn long_check_reports_until_the_disk_hangs() {
+        let bytes = 60 * limits::DISK_BYTES_PER_SECOND_MIN;
+        for (seconds, expected) in [(1, 0), (21, 4), (600, 12)] {
+            let check = tokio::time::sleep(std::time::Duration::from_secs(seconds));
+            let mut reports = 0;
+            with_heartbeats(check, bytes, || reports += 1).await;
+            assert_eq!(reports, expected);
+        }
     }
 
     #[test]

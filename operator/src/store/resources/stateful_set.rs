@@ -31,7 +31,7 @@ use super::{
 /// How long a node may take to transfer leadership, finish its requests and close its files, in seconds.
 const TERMINATION_GRACE_S: i64 = 30;
 
-/// How long a node may take to start, in probes of one second. It may have to replay a long log.
+/// The seconds until a node must answer. Up to release 0.2.4, it opens its data first.
 const STARTUP_PROBES_MAX: i32 = 600;
 
 const HOSTNAME: &str = "kubernetes.io/hostname";

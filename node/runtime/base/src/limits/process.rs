@@ -33,6 +33,8 @@ pub const LOG_CACHE_MEMORY_PART: u64 = 8;
 pub const VOLUME_WAIT: Duration = Duration::from_secs(30);
 /// Requests to the HTTP port wait for the start of the node, but at most so long.
 pub const PROBES_WAIT_FOR_START: Duration = Duration::from_mins(1);
+/// `/livez` fails if a start takes longer. A slow disk delivers 200 GB in this time.
+pub const START_TIME_MAX: Duration = Duration::from_hours(2);
 /// How often the node checks whether Raft has stopped. It is short enough that Kubernetes restarts the node
 /// within an election timeout.
 pub const RAFT_LOOK_INTERVAL: Duration = Duration::from_millis(100);
