@@ -10686,6 +10686,10 @@ pub struct FollowChangesRequest {
     /// with EVENTS_MISSING.
     #[prost(bool, tag = "4")]
     pub accept_incomplete: bool,
+    /// The copy keeps removed events. So it also lacks those of deleted streams, and those that a release has skipped: both
+    /// need `accept_incomplete`. Nodes before version 0.2.5 ignore this field.
+    #[prost(bool, tag = "5")]
+    pub keep_removed: bool,
 }
 /// The first batch has a checkpoint and no changes. A batch without either follows each second without news.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10702,7 +10706,8 @@ pub struct ChangeBatch {
     /// With a checkpoint: the store has no further changes now.
     #[prost(bool, tag = "4")]
     pub caught_up: bool,
-    /// Only with `accept_incomplete`: selected events of this batch or a later one are missing.
+    /// Selected events of this batch or a later one are missing. Without `accept_incomplete`, only after a forced release or
+    /// the end of the longest hold.
     #[prost(bool, tag = "5")]
     pub incomplete: bool,
     /// The store cannot tell whether a removed event was selected. This is not an error.
@@ -10783,6 +10788,10 @@ pub struct ReportReaderRequest {
     pub caught_up: bool,
     #[prost(message, optional, tag = "5")]
     pub problem: ::core::option::Option<ReaderProblem>,
+    /// A checkpoint of `ListErasedKeys` whose erasures the copy has applied; an empty one confirms none. Absent:
+    /// `checkpoint` confirms its erasures, unless a problem stops the reader.
+    #[prost(string, optional, tag = "6")]
+    pub erasure_checkpoint: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportReaderResponse {}
@@ -10981,7 +10990,8 @@ pub mod changes_client {
             )
         }
         /// Acknowledges the events before a saved checkpoint, and shows the reader in the health of the subscription. Call it
-        /// every second. The store holds removed events until they are acknowledged, or released by force.
+        /// every second. The store holds removed events until they are acknowledged, or released by force. From feature level 9
+        /// on, an erasure that no report confirms within the ack timeout stalls the subscription.
         pub async fn report(
             &mut self,
             request: impl tonic::IntoRequest<super::ReportReaderRequest>,
@@ -11037,7 +11047,8 @@ pub mod changes_server {
             tonic::Status,
         >;
         /// Acknowledges the events before a saved checkpoint, and shows the reader in the health of the subscription. Call it
-        /// every second. The store holds removed events until they are acknowledged, or released by force.
+        /// every second. The store holds removed events until they are acknowledged, or released by force. From feature level 9
+        /// on, an erasure that no report confirms within the ack timeout stalls the subscription.
         async fn report(
             &self,
             request: tonic::Request<super::ReportReaderRequest>,

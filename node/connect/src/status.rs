@@ -124,6 +124,7 @@ impl Status {
                 checkpoint,
                 caught_up,
                 problem,
+                ..Default::default()
             })
             .await
             .map(drop)

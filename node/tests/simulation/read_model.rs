@@ -102,7 +102,7 @@ impl ReadModel {
             checkpoint: self.0.borrow().checkpoint.clone(),
             // Events may be removed before the subscription exists.
             accept_incomplete: true,
-            upcast: false,
+            ..Default::default()
         };
         let mut batches = timeout(ATTEMPT, node.follow(request)).await??.into_inner();
         let end = Instant::now() + VISIT;

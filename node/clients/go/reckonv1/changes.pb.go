@@ -30,8 +30,11 @@ type FollowChangesRequest struct {
 	// Continue if selected events were removed before the subscription held them for this reader. Otherwise the call ends
 	// with EVENTS_MISSING.
 	AcceptIncomplete bool `protobuf:"varint,4,opt,name=accept_incomplete,json=acceptIncomplete,proto3" json:"accept_incomplete,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// The copy keeps removed events. So it also lacks those of deleted streams, and those that a release has skipped: both
+	// need `accept_incomplete`. Nodes before version 0.2.5 ignore this field.
+	KeepRemoved   bool `protobuf:"varint,5,opt,name=keep_removed,json=keepRemoved,proto3" json:"keep_removed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *FollowChangesRequest) Reset() {
@@ -92,6 +95,13 @@ func (x *FollowChangesRequest) GetAcceptIncomplete() bool {
 	return false
 }
 
+func (x *FollowChangesRequest) GetKeepRemoved() bool {
+	if x != nil {
+		return x.KeepRemoved
+	}
+	return false
+}
+
 // The first batch has a checkpoint and no changes. A batch without either follows each second without news.
 type ChangeBatch struct {
 	state   protoimpl.MessageState `protogen:"open.v1"`
@@ -103,7 +113,8 @@ type ChangeBatch struct {
 	NextPosition uint64 `protobuf:"varint,3,opt,name=next_position,json=nextPosition,proto3" json:"next_position,omitempty"`
 	// With a checkpoint: the store has no further changes now.
 	CaughtUp bool `protobuf:"varint,4,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
-	// Only with `accept_incomplete`: selected events of this batch or a later one are missing.
+	// Selected events of this batch or a later one are missing. Without `accept_incomplete`, only after a forced release or
+	// the end of the longest hold.
 	Incomplete bool `protobuf:"varint,5,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	// The store cannot tell whether a removed event was selected. This is not an error.
 	Doubt bool `protobuf:"varint,6,opt,name=doubt,proto3" json:"doubt,omitempty"`
@@ -496,10 +507,13 @@ type ReportReaderRequest struct {
 	// The saved checkpoint. One that is empty, or of another history or selector, acknowledges nothing.
 	Checkpoint string `protobuf:"bytes,3,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// From the batch of that checkpoint.
-	CaughtUp      bool           `protobuf:"varint,4,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
-	Problem       *ReaderProblem `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CaughtUp bool           `protobuf:"varint,4,opt,name=caught_up,json=caughtUp,proto3" json:"caught_up,omitempty"`
+	Problem  *ReaderProblem `protobuf:"bytes,5,opt,name=problem,proto3" json:"problem,omitempty"`
+	// A checkpoint of `ListErasedKeys` whose erasures the copy has applied; an empty one confirms none. Absent:
+	// `checkpoint` confirms its erasures, unless a problem stops the reader.
+	ErasureCheckpoint *string `protobuf:"bytes,6,opt,name=erasure_checkpoint,json=erasureCheckpoint,proto3,oneof" json:"erasure_checkpoint,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ReportReaderRequest) Reset() {
@@ -565,6 +579,13 @@ func (x *ReportReaderRequest) GetProblem() *ReaderProblem {
 		return x.Problem
 	}
 	return nil
+}
+
+func (x *ReportReaderRequest) GetErasureCheckpoint() string {
+	if x != nil && x.ErasureCheckpoint != nil {
+		return *x.ErasureCheckpoint
+	}
+	return ""
 }
 
 type ReportReaderResponse struct {
@@ -890,14 +911,15 @@ var File_reckon_v1_changes_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_changes_proto_rawDesc = "" +
 	"\n" +
-	"\x17reckon/v1/changes.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x1creckon/v1/subscription.proto\x1a\x1dreckon/v1/subscriptions.proto\"\xbb\x01\n" +
+	"\x17reckon/v1/changes.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x1creckon/v1/subscription.proto\x1a\x1dreckon/v1/subscriptions.proto\"\xde\x01\n" +
 	"\x14FollowChangesRequest\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\x12\x1e\n" +
 	"\n" +
 	"checkpoint\x18\x02 \x01(\tR\n" +
 	"checkpoint\x12\x16\n" +
 	"\x06upcast\x18\x03 \x01(\bR\x06upcast\x12+\n" +
-	"\x11accept_incomplete\x18\x04 \x01(\bR\x10acceptIncomplete\"\x9a\x02\n" +
+	"\x11accept_incomplete\x18\x04 \x01(\bR\x10acceptIncomplete\x12!\n" +
+	"\fkeep_removed\x18\x05 \x01(\bR\vkeepRemoved\"\x9a\x02\n" +
 	"\vChangeBatch\x12/\n" +
 	"\achanges\x18\x01 \x03(\v2\x15.reckon.v1.ChangeItemR\achanges\x12\x1e\n" +
 	"\n" +
@@ -932,7 +954,7 @@ const file_reckon_v1_changes_proto_rawDesc = "" +
 	"\n" +
 	"checkpoint\x18\x02 \x01(\tR\n" +
 	"checkpoint\x12\x12\n" +
-	"\x04more\x18\x03 \x01(\bR\x04more\"\xde\x01\n" +
+	"\x04more\x18\x03 \x01(\bR\x04more\"\xa9\x02\n" +
 	"\x13ReportReaderRequest\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\x12\x16\n" +
 	"\x06reader\x18\x02 \x01(\tR\x06reader\x12\x1e\n" +
@@ -940,7 +962,9 @@ const file_reckon_v1_changes_proto_rawDesc = "" +
 	"checkpoint\x18\x03 \x01(\tR\n" +
 	"checkpoint\x12\x1b\n" +
 	"\tcaught_up\x18\x04 \x01(\bR\bcaughtUp\x122\n" +
-	"\aproblem\x18\x05 \x01(\v2\x18.reckon.v1.ReaderProblemR\aproblem\"\x16\n" +
+	"\aproblem\x18\x05 \x01(\v2\x18.reckon.v1.ReaderProblemR\aproblem\x122\n" +
+	"\x12erasure_checkpoint\x18\x06 \x01(\tH\x00R\x11erasureCheckpoint\x88\x01\x01B\x15\n" +
+	"\x13_erasure_checkpoint\"\x16\n" +
 	"\x14ReportReaderResponse\"\xe9\x03\n" +
 	"\x10ReaderCheckpoint\x12#\n" +
 	"\rnext_position\x18\x01 \x01(\x04R\fnextPosition\x12\x18\n" +
@@ -1048,6 +1072,7 @@ func file_reckon_v1_changes_proto_init() {
 		(*ChangeItem_Removal)(nil),
 		(*ChangeItem_ErasedKeyId)(nil),
 	}
+	file_reckon_v1_changes_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

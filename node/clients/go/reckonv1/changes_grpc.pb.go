@@ -37,7 +37,8 @@ type ChangesClient interface {
 	// checkpoint of another history. Batches that were sent earlier still have the data, so remember the ids.
 	ListErasedKeys(ctx context.Context, in *ListErasedKeysRequest, opts ...grpc.CallOption) (*ListErasedKeysResponse, error)
 	// Acknowledges the events before a saved checkpoint, and shows the reader in the health of the subscription. Call it
-	// every second. The store holds removed events until they are acknowledged, or released by force.
+	// every second. The store holds removed events until they are acknowledged, or released by force. From feature level 9
+	// on, an erasure that no report confirms within the ack timeout stalls the subscription.
 	Report(ctx context.Context, in *ReportReaderRequest, opts ...grpc.CallOption) (*ReportReaderResponse, error)
 }
 
@@ -102,7 +103,8 @@ type ChangesServer interface {
 	// checkpoint of another history. Batches that were sent earlier still have the data, so remember the ids.
 	ListErasedKeys(context.Context, *ListErasedKeysRequest) (*ListErasedKeysResponse, error)
 	// Acknowledges the events before a saved checkpoint, and shows the reader in the health of the subscription. Call it
-	// every second. The store holds removed events until they are acknowledged, or released by force.
+	// every second. The store holds removed events until they are acknowledged, or released by force. From feature level 9
+	// on, an erasure that no report confirms within the ack timeout stalls the subscription.
 	Report(context.Context, *ReportReaderRequest) (*ReportReaderResponse, error)
 	mustEmbedUnimplementedChangesServer()
 }

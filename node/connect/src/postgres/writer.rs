@@ -155,6 +155,7 @@ impl<'a> Writer<'a> {
             checkpoint: self.saved.clone(),
             upcast: options.upcast,
             accept_incomplete: options.accept_incomplete,
+            ..Default::default()
         }))
     }
 

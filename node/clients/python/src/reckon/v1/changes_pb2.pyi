@@ -12,16 +12,18 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class FollowChangesRequest(_message.Message):
-    __slots__ = ("subscription", "checkpoint", "upcast", "accept_incomplete")
+    __slots__ = ("subscription", "checkpoint", "upcast", "accept_incomplete", "keep_removed")
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     CHECKPOINT_FIELD_NUMBER: _ClassVar[int]
     UPCAST_FIELD_NUMBER: _ClassVar[int]
     ACCEPT_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
+    KEEP_REMOVED_FIELD_NUMBER: _ClassVar[int]
     subscription: _subscriptions_pb2.SubscriptionRef
     checkpoint: str
     upcast: bool
     accept_incomplete: bool
-    def __init__(self, subscription: _Optional[_Union[_subscriptions_pb2.SubscriptionRef, _Mapping]] = ..., checkpoint: _Optional[str] = ..., upcast: bool = ..., accept_incomplete: bool = ...) -> None: ...
+    keep_removed: bool
+    def __init__(self, subscription: _Optional[_Union[_subscriptions_pb2.SubscriptionRef, _Mapping]] = ..., checkpoint: _Optional[str] = ..., upcast: bool = ..., accept_incomplete: bool = ..., keep_removed: bool = ...) -> None: ...
 
 class ChangeBatch(_message.Message):
     __slots__ = ("changes", "checkpoint", "next_position", "caught_up", "incomplete", "doubt", "filter_failures")
@@ -84,18 +86,20 @@ class ListErasedKeysResponse(_message.Message):
     def __init__(self, key_ids: _Optional[_Iterable[str]] = ..., checkpoint: _Optional[str] = ..., more: bool = ...) -> None: ...
 
 class ReportReaderRequest(_message.Message):
-    __slots__ = ("subscription", "reader", "checkpoint", "caught_up", "problem")
+    __slots__ = ("subscription", "reader", "checkpoint", "caught_up", "problem", "erasure_checkpoint")
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     READER_FIELD_NUMBER: _ClassVar[int]
     CHECKPOINT_FIELD_NUMBER: _ClassVar[int]
     CAUGHT_UP_FIELD_NUMBER: _ClassVar[int]
     PROBLEM_FIELD_NUMBER: _ClassVar[int]
+    ERASURE_CHECKPOINT_FIELD_NUMBER: _ClassVar[int]
     subscription: _subscriptions_pb2.SubscriptionRef
     reader: str
     checkpoint: str
     caught_up: bool
     problem: _subscriptions_pb2.ReaderProblem
-    def __init__(self, subscription: _Optional[_Union[_subscriptions_pb2.SubscriptionRef, _Mapping]] = ..., reader: _Optional[str] = ..., checkpoint: _Optional[str] = ..., caught_up: bool = ..., problem: _Optional[_Union[_subscriptions_pb2.ReaderProblem, _Mapping]] = ...) -> None: ...
+    erasure_checkpoint: str
+    def __init__(self, subscription: _Optional[_Union[_subscriptions_pb2.SubscriptionRef, _Mapping]] = ..., reader: _Optional[str] = ..., checkpoint: _Optional[str] = ..., caught_up: bool = ..., problem: _Optional[_Union[_subscriptions_pb2.ReaderProblem, _Mapping]] = ..., erasure_checkpoint: _Optional[str] = ...) -> None: ...
 
 class ReportReaderResponse(_message.Message):
     __slots__ = ()

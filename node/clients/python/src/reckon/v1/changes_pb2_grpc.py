@@ -76,7 +76,8 @@ class ChangesServicer(object):
 
     def Report(self, request, context):
         """Acknowledges the events before a saved checkpoint, and shows the reader in the health of the subscription. Call it
-        every second. The store holds removed events until they are acknowledged, or released by force.
+        every second. The store holds removed events until they are acknowledged, or released by force. From feature level 9
+        on, an erasure that no report confirms within the ack timeout stalls the subscription.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
