@@ -44,7 +44,7 @@ ROWS = {
     "node/runtime/program/": "quick:program own:cli manual::read_models",
     "node/runtime/telemetry/": "quick:telemetry telemetry",
     "node/services/grpc-admin/": "quick:grpc-admin backup::cycle health remediation security::tokens three_nodes",
-    "node/services/grpc-data/": "quick:grpc-data calls aggregates causation consumers snapshots data::transfer",
+    "node/services/grpc-data/": "quick:grpc-data calls aggregates causation consumers readers snapshots data::transfer",
     "node/services/kurrentdb/": "quick:kurrentdb kurrentdb",
     "node/services/kurrentdb-api/": "generated quick:kurrentdb-api kurrentdb",
     "node/services/requests/": "quick:requests calls failover security::rights three_nodes",

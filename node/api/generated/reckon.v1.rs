@@ -9431,6 +9431,9 @@ pub struct ResetSubscriptionResponse {
     /// The store cannot tell whether a removed event was selected. This is not an error.
     #[prost(bool, tag = "3")]
     pub doubt: bool,
+    /// A reader of `Changes` uses the subscription. It continues at its own checkpoint, so the reset rebuilds nothing.
+    #[prost(bool, tag = "4")]
+    pub has_reader: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AckRequest {
@@ -9863,10 +9866,11 @@ pub struct SubscriptionHealth {
     pub skipped: u64,
     /// True if the subscription has unprocessed events and makes no progress: either the oldest of them is older than the
     /// ack timeout and no consumer has acknowledged, skipped or parked an event within that time, or reading is suspended
-    /// because of `held_keys` or a missing master key.
+    /// because of `held_keys` or a missing master key. Also true if a reader of `Changes` is stopped, or has not
+    /// confirmed an erasure within the ack timeout.
     #[prost(bool, tag = "22")]
     pub stalled: bool,
-    /// Why the subscription is stalled or reads no further events, in one sentence. Empty: neither is the case.
+    /// Why the subscription is stalled, late or reads no further events, in one sentence. Empty: it is healthy.
     #[prost(string, tag = "23")]
     pub reason: ::prost::alloc::string::String,
     #[prost(uint64, tag = "24")]

@@ -69,10 +69,16 @@ impl Args {
         let runtime = runtime(matches!(self.command, Command::Bench(_)))?;
         let store = self.connection.describe();
         output.confirmation = self.confirmation.for_store(&store);
+        let keeps_running = matches!(
+            self.command,
+            Command::Sink(_) | Command::Consume(_) | Command::Follow(_) | Command::Watch(_)
+        );
         runtime.block_on(in_callers_trace(async {
             match self.command {
                 Command::Context(context) => context.run(&self.connection, output),
-                command => command.run(&store, &|| self.connection.client(), output).await,
+                command => {
+                    command.run(&store, &|| self.connection.client(keeps_running), output).await
+                }
             }
         }))
     }

@@ -98,7 +98,8 @@ pub fn of_subscription(
 ) -> Finding {
     let text = html! {
         "Subscription " (link("/subscription", "name", &health.name))
-        @if health.stalled { " lags by " (counted(health.lag_events, "event")) @if health.lag_is_at_least { " or more" } ": " (health.reason) ". " }
+        @if health.stalled && health.lag_events == 0 { " is stalled: " (health.reason) ". " }
+        @else if health.stalled { " lags by " (counted(health.lag_events, "event")) @if health.lag_is_at_least { " or more" } ": " (health.reason) ". " }
         @else if health.failing.is_some() { " retries. " } @else { " is not stalled. " }
         @if let Some(it) = &health.failing {
             (events::event_link(&it.stream_id, it.version, &it.event_type)) " in " (link("/stream", "name", &it.stream_id))

@@ -260,7 +260,8 @@ impl NodeProcess {
 
     /// A client of this node only.
     pub fn connect(&self) -> Client {
-        Client::new(Options::new([self.endpoint()])).expect("an address")
+        Client::new(Options { follow_health: false, ..Options::new([self.endpoint()]) })
+            .expect("an address")
     }
 
     pub fn channel(&self) -> Channel {

@@ -25,6 +25,7 @@ mod older_copies;
 mod open_files;
 mod read_models;
 mod read_replicas;
+mod readers;
 mod remediation;
 mod scavenges;
 mod sealed_state;

@@ -3,7 +3,7 @@
 //! Besides the configured endpoints there can be one more: the leader that a server named. This is only a hint, because
 //! a client outside the cluster may not reach that address. The client avoids failed endpoints according to
 //! [`super::breaker`]. If all endpoints are avoided, it uses one of them anyway, because only a call can show whether
-//! the store is still unavailable.
+//! the store is still unavailable. Meanwhile [`super::fallback`] searches for another member.
 
 use std::collections::HashSet;
 use std::io;
@@ -11,6 +11,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
+use tokio::sync::Notify;
 use tokio::time::Instant;
 use tonic::transport::Endpoint;
 use tower::Service as _;
@@ -31,14 +32,20 @@ use crate::connect::{self, Coalesced, Connector, KeepAlive, Resolver, Tunnel};
 pub(super) struct Endpoints {
     channels: Channels,
     state: Mutex<State>,
+    /// All configured endpoints have failed.
+    exhausted: Notify,
 }
 
 #[derive(Debug)]
 struct State {
     /// The configured endpoints.
     given: Vec<Slot>,
-    /// The leader, if a server named it and it is not a configured endpoint.
+    /// The leader or a fallback, if a server named it and it is not a configured endpoint.
     leader: Option<Slot>,
+    /// The node ids and client addresses from the last health watch.
+    members: Vec<(u64, String)>,
+    /// The configured endpoints that could not serve their last call.
+    failing: HashSet<String>,
     /// The index in `given` of the endpoint for the next call.
     current: usize,
     breakers: Breakers,
@@ -68,6 +75,10 @@ impl State {
 
     fn preferred_slot(&self) -> &Slot {
         self.leader.as_ref().unwrap_or(&self.given[self.current])
+    }
+
+    fn needs_fallback(&self) -> bool {
+        self.leader.is_none() && self.given.iter().all(|slot| self.failing.contains(&slot.address))
     }
 
     fn is_avoided(&self, address: &str) -> bool {
@@ -114,12 +125,14 @@ impl Endpoints {
         let state = State {
             given,
             leader: None,
+            members: Vec::new(),
+            failing: HashSet::new(),
             current: 0,
             breakers: Breakers::new(options.rest_first, options.rest_max),
             checked_leader: None,
             made: 0,
         };
-        Ok(Self { channels, state: Mutex::new(state) })
+        Ok(Self { channels, state: Mutex::new(state), exhausted: Notify::new() })
     }
 
     /// Returns how many endpoints a call may try before it waits: those that are not avoided, or all if every endpoint
@@ -151,7 +164,43 @@ impl Endpoints {
 
     /// Records that a server answered an attempt. A refusal is an answer too.
     pub(super) fn record_answer(&self, target: &Target) {
-        self.state().breakers.record_answer(&target.address);
+        let mut state = self.state();
+        state.breakers.record_answer(&target.address);
+        state.failing.remove(&target.address);
+    }
+
+    /// Records the other members of the watched node. A removed node may know none.
+    pub(super) fn set_members(&self, members: Vec<(u64, String)>) {
+        let credentials = self.credentials();
+        // Calls must not bypass a gateway, or the sidecar that encrypts their token.
+        let needs_proxy = credentials.gateway_store.is_some()
+            || (credentials.token.is_some() && !credentials.uses_tls());
+        if !needs_proxy && !members.is_empty() {
+            self.state().members = members;
+        }
+    }
+
+    /// Waits until all configured endpoints have failed. Returns the other members, at least one.
+    pub(super) async fn wait_for_fallbacks(&self) -> Vec<(u64, String)> {
+        loop {
+            self.exhausted.notified().await;
+            let state = self.state();
+            let mut members = state.members.clone();
+            members.retain(|(_, it)| !state.failing.contains(it) && !state.is_avoided(it));
+            if state.needs_fallback() && !members.is_empty() {
+                return members;
+            }
+        }
+    }
+
+    /// Uses a member until it fails, unless another endpoint serves by now.
+    pub(super) fn use_fallback(&self, address: &str, channel: NodeChannel) {
+        let mut state = self.state();
+        if state.needs_fallback() {
+            tracing::info!(address, "no configured endpoint serves; using another member");
+            state.made += 1;
+            state.leader = Some(Slot { address: address.to_owned(), channel, made: state.made });
+        }
     }
 
     /// Records which member addresses have failed according to the watched node. Replaces the earlier report.
@@ -223,6 +272,12 @@ impl Endpoints {
         // A node answers so before it has noticed that it is cut off.
         let stalled =
             matches!(error.reason(), Some(Reason::DeadlineExceeded | Reason::OutcomeUnknown));
+        if broken || stalled {
+            state.failing.insert(target.address.clone());
+            if state.needs_fallback() {
+                self.exhausted.notify_one();
+            }
+        }
         if (broken || stalled)
             && let Ok(channel) = self.channels.channel(&target.address)
         {

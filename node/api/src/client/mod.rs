@@ -26,6 +26,7 @@ mod count;
 mod credentials;
 mod endpoints;
 mod error;
+mod fallback;
 mod follow;
 mod health;
 mod history;

@@ -24,6 +24,7 @@ use super::backoff::Backoff;
 use super::call::{breaks_connection, within};
 use super::endpoints::Endpoints;
 use super::error::Error;
+use super::fallback;
 use super::options::Options;
 use crate::v1::watch_health_response::Message;
 use crate::v1::{self, HealthState};
@@ -46,7 +47,12 @@ impl Notices {
     pub(super) fn start_watch(&self, options: &Options, endpoints: &Arc<Endpoints>) {
         if options.follow_health {
             self.task.get_or_init(|| {
-                let listening = watch_repeatedly(Arc::clone(endpoints), options.clone());
+                let endpoints = Arc::clone(endpoints);
+                let options = options.clone();
+                let listening = async move {
+                    let searching = fallback::keep_searching(&endpoints, options.attempt_timeout);
+                    futures::future::join(watch_repeatedly(&endpoints, &options), searching).await;
+                };
                 tokio::spawn(listening).abort_handle()
             });
         }
@@ -61,12 +67,12 @@ impl Drop for Notices {
     }
 }
 
-async fn watch_repeatedly(endpoints: Arc<Endpoints>, options: Options) {
+async fn watch_repeatedly(endpoints: &Endpoints, options: &Options) {
     let new_backoff = || Backoff::new(options.backoff_max, PAUSE_MAX);
     let mut backoff = new_backoff();
     loop {
         let began = Instant::now();
-        let error = watch(&endpoints, options.attempt_timeout).await;
+        let error = watch(endpoints, options.attempt_timeout).await;
         endpoints.clear_reported_failures();
         tracing::debug!(%error, "the watch of the members' health has ended");
         if began.elapsed() > PAUSE_MAX {
@@ -105,6 +111,7 @@ async fn watch(endpoints: &Endpoints, timeout: Duration) -> Error {
                     members.update(message);
                 }
                 endpoints.set_reported_failures(members.failed_addresses());
+                endpoints.set_members(members.addresses());
             }
             Ok(None) => return Error::ended(&target.address),
             Err(status) => {
@@ -122,12 +129,12 @@ async fn watch(endpoints: &Endpoints, timeout: Duration) -> Error {
 
 /// The other members, as the watched node observes them.
 #[derive(Debug, Default)]
-struct Members {
+pub(super) struct Members {
     known: BTreeMap<u64, v1::MemberHealth>,
 }
 
 impl Members {
-    fn update(&mut self, message: Message) {
+    pub(super) fn update(&mut self, message: Message) {
         match message {
             Message::Current(view) => {
                 let members = view.members.into_iter();
@@ -144,14 +151,23 @@ impl Members {
         }
     }
 
+    /// Whether the watched node reaches a majority of the voters. It is not in the list itself.
+    pub(super) fn has_majority(&self) -> bool {
+        let voters = self.known.values().filter(|member| member.voter);
+        let lost = voters.clone().filter(|member| member.state() == HealthState::Failed).count();
+        lost * 2 <= voters.count()
+    }
+
+    /// The node ids with their client addresses.
+    fn addresses(&self) -> Vec<(u64, String)> {
+        self.known.iter().map(|(node_id, it)| (*node_id, it.client_address.clone())).collect()
+    }
+
     /// Returns the client addresses of the failed members. Empty if the watched node cannot reach a majority of the
     /// voters.
     fn failed_addresses(&self) -> HashSet<String> {
         let failed = |member: &&v1::MemberHealth| member.state() == HealthState::Failed;
-        let voters = self.known.values().filter(|member| member.voter);
-        // The watched node itself is not in this list.
-        let (others, lost) = (voters.clone().count(), voters.filter(failed).count());
-        if lost * 2 > others {
+        if !self.has_majority() {
             return HashSet::new();
         }
         let addresses = self.known.values().filter(failed).map(|it| it.client_address.clone());

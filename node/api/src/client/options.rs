@@ -30,7 +30,7 @@ pub struct Options {
     pub rest_max: Duration,
     /// Whether the client watches the members' health, to avoid failed members before a call to them fails. The watch
     /// starts with the first call and needs one idle call on an existing connection. It is not useful for a process
-    /// that ends after a few calls.
+    /// that ends after a few calls. With the watch, the client also moves to another member if all `endpoints` fail.
     pub follow_health: bool,
 }
 

@@ -48,12 +48,11 @@ pub struct Connection {
 }
 
 impl Connection {
-    pub fn client(&self) -> Result<Client, Failure> {
+    /// `follow_health`: the command keeps running, so it should learn the other members.
+    pub fn client(&self, follow_health: bool) -> Result<Client, Failure> {
         let options = Options {
             deadline: self.timeout.unwrap_or(Options::DEADLINE_DEFAULT),
-            // Most commands end before the first health notice arrives. The others notice a failed node when their call
-            // breaks.
-            follow_health: false,
+            follow_health,
             ..Options::new(self.endpoints())
         };
         let mut credentials = self.credentials.load(None)?;
@@ -117,7 +116,7 @@ impl Connection {
 
     /// The options as a context. Fails if a client could not use them.
     pub fn to_context(&self) -> Result<Context, Failure> {
-        self.client()?;
+        self.client(false)?;
         let timeout_ms = self.timeout.map(|it| it.as_millis().try_into().unwrap_or(u64::MAX));
         let credentials = &self.credentials;
         let mut context = Context {

@@ -26,6 +26,9 @@ type ChangesOptions struct {
 	OnIncomplete     func()
 	// OnDoubt is called if the store cannot tell whether a removed event was selected. This is not an error.
 	OnDoubt func()
+	// KeepRemoved says that the copy ignores removals, so deleted and skipped events count as missing too. It needs a store
+	// of version 0.2.5.
+	KeepRemoved bool
 }
 
 // ChangeBatch has changes in order, possibly none. Save them in one transaction with Checkpoint.
@@ -91,6 +94,7 @@ type changeReader struct {
 	subscription string
 	yield        func(ChangeBatch, error) bool
 	isCaughtUp   bool
+	hasErasures  bool
 	reportedAt   time.Time
 	outage       outage
 }
@@ -98,6 +102,7 @@ type changeReader struct {
 func (r *changeReader) start(ctx context.Context) (func() (*reckonv1.ChangeBatch, error), error) {
 	call, err := r.client.changes.Follow(ctx, &reckonv1.FollowChangesRequest{
 		Subscription: referTo(r.subscription), Checkpoint: r.Checkpoint, Upcast: r.Upcast, AcceptIncomplete: r.AcceptIncomplete,
+		KeepRemoved: r.KeepRemoved,
 	})
 	if err != nil {
 		return nil, err
@@ -120,15 +125,36 @@ func (r *changeReader) receive(ctx context.Context, call openCall[*reckonv1.Chan
 			return err
 		}
 		if message.Checkpoint != "" {
-			if !r.yield(ChangeBatch{changes, message.Checkpoint, message.NextPosition, message.CaughtUp}, nil) {
+			if !r.deliver(ctx, ChangeBatch{changes, message.Checkpoint, message.NextPosition, message.CaughtUp}) {
 				return nil
 			}
-			changes, r.Checkpoint, r.isCaughtUp = nil, message.Checkpoint, message.CaughtUp
+			changes = nil
 		}
 		if message, err = call.receive(); err != nil {
 			return err
 		}
 	}
+}
+
+// deliver returns whether the caller's loop continues. A program may end when it has caught up, so the store must first
+// learn that the erasures are saved.
+func (r *changeReader) deliver(ctx context.Context, batch ChangeBatch) bool {
+	for _, change := range batch.Changes {
+		if _, isErasure := change.(Erasure); isErasure {
+			r.hasErasures = true
+		}
+	}
+	r.Checkpoint = batch.Checkpoint
+	r.isCaughtUp = batch.CaughtUp
+	if batch.CaughtUp && r.hasErasures {
+		if !r.yield(ChangeBatch{batch.Changes, batch.Checkpoint, batch.NextPosition, false}, nil) {
+			return false
+		}
+		r.reportSaved(ctx)
+		r.hasErasures = false
+		batch.Changes = nil
+	}
+	return r.yield(batch, nil)
 }
 
 func (r *changeReader) reportSaved(ctx context.Context) {

@@ -41,6 +41,13 @@ func TestBrokenCallDiscardsTheUnfinishedBatch(t *testing.T) {
 	equal(t, strings.Contains(err.Error(), "unknown kind"), true)
 }
 
+func TestErasureIsSavedBeforeCaughtUp(t *testing.T) {
+	follow := exchange[reckonv1.FollowChangesRequest, reckonv1.ChangeBatch]
+	text, _ := describeChanges(t, follow(t, nil, `> subscription {name: "s"}`,
+		`changes {erased_key_id: "1"} checkpoint: "a" caught_up: true`, `checkpoint: "b" caught_up: true`, `changes {}`))
+	equal(t, text, "a[{1}]a[]b[]")
+}
+
 func TestRefusalsOfChangesNameTheirCause(t *testing.T) {
 	_, err := describeChanges(t)
 	equal(t, strings.Contains(err.Error(), "0.2.4"), true)

@@ -1099,7 +1099,9 @@ type ResetSubscriptionResponse struct {
 	Subscription *Subscription          `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	LeftOut      *LeftOut               `protobuf:"bytes,2,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	// The store cannot tell whether a removed event was selected. This is not an error.
-	Doubt         bool `protobuf:"varint,3,opt,name=doubt,proto3" json:"doubt,omitempty"`
+	Doubt bool `protobuf:"varint,3,opt,name=doubt,proto3" json:"doubt,omitempty"`
+	// A reader of `Changes` uses the subscription. It continues at its own checkpoint, so the reset rebuilds nothing.
+	HasReader     bool `protobuf:"varint,4,opt,name=has_reader,json=hasReader,proto3" json:"has_reader,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1151,6 +1153,13 @@ func (x *ResetSubscriptionResponse) GetLeftOut() *LeftOut {
 func (x *ResetSubscriptionResponse) GetDoubt() bool {
 	if x != nil {
 		return x.Doubt
+	}
+	return false
+}
+
+func (x *ResetSubscriptionResponse) GetHasReader() bool {
+	if x != nil {
+		return x.HasReader
 	}
 	return false
 }
@@ -3136,9 +3145,10 @@ type SubscriptionHealth struct {
 	Skipped      uint64 `protobuf:"varint,21,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// True if the subscription has unprocessed events and makes no progress: either the oldest of them is older than the
 	// ack timeout and no consumer has acknowledged, skipped or parked an event within that time, or reading is suspended
-	// because of `held_keys` or a missing master key.
+	// because of `held_keys` or a missing master key. Also true if a reader of `Changes` is stopped, or has not
+	// confirmed an erasure within the ack timeout.
 	Stalled bool `protobuf:"varint,22,opt,name=stalled,proto3" json:"stalled,omitempty"`
-	// Why the subscription is stalled or reads no further events, in one sentence. Empty: neither is the case.
+	// Why the subscription is stalled, late or reads no further events, in one sentence. Empty: it is healthy.
 	Reason             string `protobuf:"bytes,23,opt,name=reason,proto3" json:"reason,omitempty"`
 	CheckpointPosition uint64 `protobuf:"varint,24,opt,name=checkpoint_position,json=checkpointPosition,proto3" json:"checkpoint_position,omitempty"`
 	// When the checkpoint was written, in microseconds since 1970 UTC. 0: never.
@@ -3633,11 +3643,13 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x06exists\x18\x01 \x01(\bR\x06exists\"\x80\x01\n" +
 	"\x18ResetSubscriptionRequest\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\x12$\n" +
-	"\x02to\x18\x02 \x01(\v2\x14.reckon.v1.StartFromR\x02to\"\x9d\x01\n" +
+	"\x02to\x18\x02 \x01(\v2\x14.reckon.v1.StartFromR\x02to\"\xbc\x01\n" +
 	"\x19ResetSubscriptionResponse\x12;\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x17.reckon.v1.SubscriptionR\fsubscription\x12-\n" +
 	"\bleft_out\x18\x02 \x01(\v2\x12.reckon.v1.LeftOutR\aleftOut\x12\x14\n" +
-	"\x05doubt\x18\x03 \x01(\bR\x05doubt\"\xb5\x01\n" +
+	"\x05doubt\x18\x03 \x01(\bR\x05doubt\x12\x1d\n" +
+	"\n" +
+	"has_reader\x18\x04 \x01(\bR\thasReader\"\xb5\x01\n" +
 	"\n" +
 	"AckRequest\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\x12\x1c\n" +

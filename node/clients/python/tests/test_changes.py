@@ -39,10 +39,16 @@ def test_broken_call_discards_the_unfinished_batch():
 
 
 def test_saved_checkpoint_is_reported_each_second():
-    second, third = part("1", checkpoint="b", caught_up=True), part("2", checkpoint="c")
+    second, third = ChangeBatch(checkpoint="b", caught_up=True), part("2", checkpoint="c")
     script = FailingReports(FIRST, HEARTBEAT, second, *[HEARTBEAT] * 3, third)
     assert [it.checkpoint for it in islice(script.store.changes("s", checkpoint="saved"), 3)] == ["a", "b", "c"]
     assert script.sent == [("saved", False), ("a", False), ("b", True), ("b", True)]
+
+
+def test_erasure_is_confirmed_before_caught_up() -> None:
+    script = FailingReports(FIRST, part("1", checkpoint="b", caught_up=True))
+    seen = [(len(it.changes), it.caught_up, script.sent[-1][0]) for it in islice(script.store.changes("s"), 3)]
+    assert seen == [(0, False, ""), (1, False, ""), (0, True, "b")]
 
 
 def test_filter_failure_needs_a_callback():

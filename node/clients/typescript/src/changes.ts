@@ -18,6 +18,8 @@ export interface ChangesOptions extends Abortable, LackOptions {
   upcast?: boolean | undefined;
   /** Continues if selected events are already removed, with a call of `onLack` or else a warning. */
   acceptIncomplete?: boolean | undefined;
+  /** The copy ignores removals, so deleted and skipped events count as missing too. Needs a store of version 0.2.5. */
+  keepRemoved?: boolean | undefined;
   /** The name by which the store tells readers apart. Default: the host name. */
   reader?: string | undefined;
   /** Called when calls have failed for longer than the timeout. The reader keeps trying. Default: a warning. */
@@ -60,21 +62,23 @@ export async function* changes<E extends EventBody>(
     "checkpoint",
     "upcast",
     "acceptIncomplete",
+    "keepRemoved",
     "reader",
     "onError",
     "onLack",
     "onDoubt",
     "signal",
   ]);
-  const { upcast, acceptIncomplete, signal, onLack, reader = hostname() } = options;
+  const { upcast, acceptIncomplete, keepRemoved, signal, onLack, reader = hostname() } = options;
   checkType("reader", reader, "string");
   const subject = `the reader of ${name}`;
   const { onError = (error: Error) => warn(`${subject} keeps trying: ${error.message}`) } = options;
   const reportLack = lackReporter(subject, options);
   const subscription = refer(name);
-  const request = { subscription, checkpoint: options.checkpoint ?? "", upcast, acceptIncomplete };
+  const request = { subscription, checkpoint: options.checkpoint ?? "", upcast, acceptIncomplete, keepRemoved };
   let unfinished: Change<E>[] = [];
   let caughtUp = false;
+  let hasErasures = false;
   let reportDueMs = 0;
   const reportSaved = async () => {
     const method = v1.Changes.method.report;
@@ -98,7 +102,17 @@ export async function* changes<E extends EventBody>(
       if (!message.checkpoint) continue;
       request.checkpoint = message.checkpoint;
       caughtUp = message.caughtUp;
-      yield { changes: unfinished, checkpoint: message.checkpoint, nextPosition: message.nextPosition, caughtUp };
+      const { checkpoint, nextPosition } = message;
+      hasErasures ||= unfinished.some((it) => it.kind === "erasure");
+      if (caughtUp && hasErasures) {
+        // A program may end when it has caught up, so the store must first learn that the erasures are saved.
+        yield { changes: unfinished, checkpoint, nextPosition, caughtUp: false };
+        await reportSaved();
+        if (connection.isStopped(signal)) return;
+        unfinished = [];
+        hasErasures = false;
+      }
+      yield { changes: unfinished, checkpoint, nextPosition, caughtUp };
       unfinished = [];
     }
   } catch (cause) {

@@ -22,6 +22,19 @@ test("broken call discards the unfinished batch", async (t) => {
   assert.equal(requests[1]?.checkpoint, "a");
 });
 
+test("erasure is saved before caught up", async (t) => {
+  const changes = [{ kind: { case: "erasedKeyId" as const, value: "1" } }];
+  const answers = [{ changes, checkpoint: "a", caughtUp: true }];
+  const { store, requests } = await scripted(t, v1.Changes.method.follow, [{ answers }]);
+  const sizes: number[] = [];
+  for await (const batch of store.changes("s", { keepRemoved: true })) {
+    sizes.push(batch.changes.length);
+    if (batch.caughtUp) break;
+  }
+  assert.deepEqual(sizes, [1, 0]);
+  assert.equal(requests[0]?.keepRemoved, true);
+});
+
 test("refusals of changes name their cause", async (t) => {
   const { store } = await scripted(t, v1.Changes.method.follow, [
     { error: { code: status.UNIMPLEMENTED } },

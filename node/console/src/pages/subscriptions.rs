@@ -147,6 +147,7 @@ fn state(health: &v1::SubscriptionHealth) -> Markup {
     match health.mode() {
         _ if health.stalled => badge(Tone::Bad, "stalled"),
         _ if health.failing.is_some() => badge(Tone::Warning, "retrying"),
+        _ if !health.reason.is_empty() => badge(Tone::Warning, "warning"),
         v1::SubscriptionMode::Live => badge(Tone::Good, "live"),
         v1::SubscriptionMode::CatchingUp => badge(Tone::Warning, "catching up"),
         v1::SubscriptionMode::Idle => badge(Tone::Plain, "idle"),

@@ -41,7 +41,7 @@ use super::scavenging::Scavenge;
 use super::schemas::SchemaCommand;
 use super::snapshots::SnapshotCommand;
 use super::stamp::split_stamp;
-use super::subscriptions::SubscriptionCommand;
+use super::subscriptions::{KIND_CONFIRM_ERASURES, SubscriptionCommand};
 use crate::event::codec::{Reader, prefixed_len, put_prefixed, put_varint, varint_len};
 use crate::event::{CorruptRecord, Malformed, RecordView};
 
@@ -183,7 +183,11 @@ pub enum CorruptCommand {
 /// lower level stop at the command.
 pub fn level_needed(command: &[u8]) -> FeatureLevel {
     // A stamp needs no check, which could wait for apply: only a store with schemas has a revision to stamp.
-    match split_stamp(command).1.get(1) {
+    let command = split_stamp(command).1;
+    match command.get(1) {
+        Some(&KIND_SUBSCRIPTION) if command.get(2) == Some(&KIND_CONFIRM_ERASURES) => {
+            FeatureLevel::READERS
+        }
         Some(KIND_RELEASE..) => FeatureLevel::HOLDS,
         Some(&KIND_INCARNATION) => FeatureLevel::SEALED_KEYS,
         Some(KIND_STAMPED..KIND_INCARNATION) => FeatureLevel::DATA,

@@ -63,6 +63,8 @@ impl FeatureLevel {
     pub const COMPARED_HEADS: Self = Self(9);
     /// The same level adds what a promoted standby inherits to the small state.
     pub const SUCCESSION: Self = Self::COMPARED_HEADS;
+    /// The same level adds the erasures that the reader of a subscription owes, and the command that confirms them.
+    pub const READERS: Self = Self::COMPARED_HEADS;
     /// The highest level that this program supports.
     pub const NEWEST: Self = Self::COMPARED_HEADS;
 

@@ -110,9 +110,10 @@ pub use snapshots::{
 };
 pub use stamp::with_schema_revision;
 pub use subscriptions::{
-    Advance, Dropped, HeldKeys, JournalEntry, Parked, Pending, Progress, SUBSCRIPTIONS_STREAM,
-    SubscriptionCommand, SubscriptionNotice, SubscriptionState, SubscriptionTarget, Subscriptions,
-    Unpark, UnparkedEntry, VersionSet, journal_stream, subscription_key,
+    Advance, AppliedErasures, Dropped, HeldKeys, JournalEntry, Parked, Pending, Progress,
+    ReaderErasures, SUBSCRIPTIONS_STREAM, SubscriptionCommand, SubscriptionNotice,
+    SubscriptionState, SubscriptionTarget, Subscriptions, Unpark, UnparkedEntry, VersionSet,
+    journal_stream, subscription_key,
 };
 pub use succession::{Predecessor, Succession};
 

@@ -19,7 +19,7 @@ use crate::definition::DefinitionError;
 use crate::emitter::{Context, Emitter, EmitterError, EmitterHandle, Order, Running};
 use crate::health::{self, HealthError};
 use crate::interests::Interests;
-use crate::readers::Readers;
+use crate::readers::{ReaderDelays, Readers};
 use crate::recorder::Recorder;
 
 /// Handle to the emitters of a member. Cheap to clone.
@@ -131,6 +131,11 @@ impl Emitters {
         readers.entry(id).or_default().note(report, now);
     }
 
+    /// Whether a reader of changes uses the subscription. Below feature level 9, only a recent report shows that.
+    pub async fn has_reader(&self, state: &SubscriptionState) -> bool {
+        state.reader.is_some() || self.0.leading.lock().await.readers.contains_key(&state.id)
+    }
+
     /// The current health of a subscription, without its key.
     pub async fn health(
         &self,
@@ -151,16 +156,23 @@ impl Emitters {
         let counting =
             move || health::lag(&reader, &subscription, running.as_ref()).map(|lag| (lag, running));
         let (lag, mut running) = self.0.member.offload().run(counting).await?;
+        let has_consumer = running.as_ref().is_some_and(|it| it.served > 0);
+        let mut is_silent = state.reader.is_some() && !has_consumer;
         if let Some(readers) = self.0.leading.lock().await.readers.get_mut(&state.id)
             && readers.expire(Instant::now())
         {
+            is_silent = !has_consumer && readers.are_silent(Instant::now());
             let stopped =
                 || Running { processed_ms_ago: u64::MAX, wanted: Some(0), ..Running::default() };
             running = Some(readers.add_to(running.unwrap_or_else(stopped), Instant::now()));
         }
         let definition = v1::SubscriptionDefinition::decode(state.definition.clone())
             .map_err(DefinitionError::from)?;
-        Ok(health::health(&definition, state, running, lag, now_us))
+        let owed_since_us = self.0.member.reader().erasure_owed_since_us(name);
+        let erasure_ms = owed_since_us.map_or(0, |since| now_us.saturating_sub(since) / 1_000);
+        let mut health = health::health(&definition, state, running, lag, now_us);
+        ReaderDelays { erasure_ms, is_silent }.add_to(&mut health, definition.ack_timeout_ms);
+        Ok(health)
     }
 
     /// Whether this node is the leader of an open store.

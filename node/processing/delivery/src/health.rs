@@ -258,6 +258,7 @@ mod tests {
             replaying: Default::default(),
             held: Default::default(),
             dropped: 0,
+            reader: None,
         }
     }
 

@@ -5,6 +5,7 @@ pub mod definition;
 pub mod dispatch;
 pub mod emitter;
 pub mod emitters;
+pub mod erasures;
 pub mod group;
 pub mod health;
 pub mod interests;

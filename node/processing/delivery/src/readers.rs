@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use reckon_api::v1;
-use reckon_base::limits::{READER_PROBLEM_AGE_MAX, READER_SILENCE_MAX, SUBSCRIPTION_READERS_MAX};
+use reckon_base::limits::{
+    READER_DELAY_MAX, READER_PROBLEM_AGE_MAX, READER_SILENCE_MAX, SUBSCRIPTION_READERS_MAX,
+};
 use tokio::time::Instant;
 
 use crate::emitter::Running;
@@ -13,6 +15,16 @@ pub struct Readers {
     by_name: BTreeMap<String, Reader>,
     /// When a reader last reported another position, or else the time of the first report.
     advanced_at: Option<Instant>,
+    reported_at: Option<Instant>,
+}
+
+/// The delays of a subscription's readers that its lag does not show.
+#[derive(Debug, Clone, Copy)]
+pub struct ReaderDelays {
+    /// The age of the oldest erasure that no reader has confirmed; 0: there is none.
+    pub erasure_ms: u64,
+    /// The subscription has a reader, but neither a recent report nor a consumer.
+    pub is_silent: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -26,6 +38,7 @@ struct Reader {
 impl Readers {
     pub fn note(&mut self, report: v1::ReportReaderRequest, now: Instant) {
         self.expire(now);
+        self.reported_at = Some(now);
         let position = v1::ReaderCheckpoint::parse(&report.checkpoint).map(|it| it.next_position);
         let has_advanced =
             self.by_name.get(&report.reader).is_none_or(|it| it.position != position)
@@ -45,6 +58,10 @@ impl Readers {
         !self.by_name.is_empty()
     }
 
+    pub fn are_silent(&self, now: Instant) -> bool {
+        self.reported_at.is_none_or(|at| now - at > READER_DELAY_MAX)
+    }
+
     /// The state of the emitter with these readers as further consumers.
     pub fn add_to(&self, emitter: Running, now: Instant) -> Running {
         let problems = self.by_name.values().filter_map(|reader| reader.problem.as_ref());
@@ -59,9 +76,45 @@ impl Readers {
     }
 }
 
+impl ReaderDelays {
+    pub fn add_to(self, health: &mut v1::SubscriptionHealth, ack_timeout_ms: u64) {
+        let delay_ms_max = READER_DELAY_MAX.as_millis() as u64;
+        let reason = if self.erasure_ms > delay_ms_max {
+            health.stalled |= self.erasure_ms > ack_timeout_ms;
+            "the reader has not confirmed an erasure, so its copy may still have the data"
+        } else if self.is_silent && health.lag_ms > delay_ms_max && !health.stalled {
+            "events wait, and the reader does not report"
+        } else {
+            return;
+        };
+        if !health.reason.is_empty() {
+            health.reason.push_str("; ");
+        }
+        health.reason.push_str(reason);
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn delay_is_named_before_it_stalls() {
+        for (erasure_ms, is_silent, lag_ms, ack_timeout_ms, is_named, is_stalled) in [
+            (5_000, true, 5_000, 100, false, false),
+            (5_001, false, 0, 100, true, true),
+            (30_000, false, 0, 30_000, true, false),
+            (30_001, false, 0, 30_000, true, true),
+            (0, true, 5_001, 30_000, true, false),
+            (0, false, 5_001, 30_000, false, false),
+        ] {
+            let mut health = v1::SubscriptionHealth { lag_ms, ..Default::default() };
+            let delays = ReaderDelays { erasure_ms, is_silent };
+            delays.add_to(&mut health, ack_timeout_ms);
+            assert_eq!(!health.reason.is_empty(), is_named, "{delays:?}");
+            assert_eq!(health.stalled, is_stalled, "{delays:?}");
+        }
+    }
 
     #[test]
     fn problem_of_replaced_process_expires_first() {

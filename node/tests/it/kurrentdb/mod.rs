@@ -11,6 +11,7 @@ mod metadata;
 mod probes;
 mod reads;
 mod records;
+mod removed;
 mod rights;
 
 use reckon_api::v1;

@@ -341,6 +341,9 @@ impl Reset {
             to: to.map(|Start(to)| to),
         };
         let answer = client.reset_subscription(request).await?;
+        let notice = "the reset rebuilds nothing: the reader of this subscription, such as a PostgreSQL sink, continues at \
+                      the checkpoint in its own database";
+        output.notices(answer.has_reader.then(|| notice.to_owned()))?;
         show::print_start(
             &answer.subscription.unwrap_or_default(),
             "reset",

@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 
 use futures::TryStreamExt as _;
 use reckon_api::Client;
-use reckon_api::client::Followed;
+use reckon_api::client::{Changed, Followed};
 use reckon_api::selector::{ALL_STREAM, literal_pattern};
 use reckon_api::v1::start_from::Kind as Start;
-use reckon_api::v1::{self, filter_term, selector};
+use reckon_api::v1::{self, change_item, filter_term, selector};
 
 use super::SubscriptionArgs;
 use crate::arguments::read_from::From;
@@ -33,6 +33,9 @@ pub struct Peek {
     /// Convert events to the current schema version of their type.
     #[arg(long)]
     upcast: bool,
+    /// Include the held events of deleted and truncated streams. Needs the right subscription/consume.
+    #[arg(long)]
+    held: bool,
 }
 
 impl Peek {
@@ -40,6 +43,9 @@ impl Peek {
         let request = v1::GetSubscriptionRequest { subscription: Some(self.target.reference()) };
         let subscription = client.get_subscription(request).await?;
         let checkpoint = subscription.checkpoint.unwrap_or_default();
+        if self.held {
+            return self.print_with_held(client, &checkpoint, output).await;
+        }
         let pending = BTreeSet::from_iter(checkpoint.pending);
         let next_unprocessed = |from: u64| {
             pending.range(from..).next().copied().unwrap_or(from.max(checkpoint.next_position))
@@ -81,18 +87,98 @@ impl Peek {
         report_left_out(left_out, None, output)?;
         let lag = if printed < self.limit { self.health(client).await?.lag_events } else { 0 };
         let unshown = format!(
-            "the lag has {}; the held events of deleted and truncated streams are not shown",
+            "the lag has {}; --held shows the held events of deleted and truncated streams",
             count(lag.saturating_sub(printed), "further event")
         );
         for (applies, notice) in [
             (is_overtaken, OVERTAKEN),
             (following.take_doubt(), DOUBT),
             (lag > printed, unshown.as_str()),
+        ] {
+            output.notices(applies.then(|| notice.to_owned()))?;
+        }
+        self.report_end(printed, lag, checkpoint.next_position, output)
+    }
+
+    /// Reads the changes of the subscription. Without a report, that acknowledges nothing.
+    async fn print_with_held(
+        &self,
+        client: &Client,
+        checkpoint: &v1::SubscriptionCheckpoint,
+        output: &mut Output,
+    ) -> Result<(), Failure> {
+        let mut changes = client.follow_changes(self.to_changes_request(client, checkpoint).await?);
+        let mut failures = Failures::default();
+        let mut notices = BTreeSet::new();
+        let mut printed = 0;
+        // A reopened call can repeat events.
+        let mut last = None;
+        while printed < self.limit {
+            let next = tokio::time::timeout(client.options().deadline, changes.try_next());
+            let Ok(changed) = next.await else { return Err(self.explain_timeout(client).await) };
+            let Some(Changed::Opened(batch) | Changed::Batch(batch)) = changed? else { break };
+            notices.extend(
+                batch.incomplete.then_some("some selected events are removed, and not held"),
+            );
+            notices.extend(batch.doubt.then_some(DOUBT));
+            failures.filter = failures.filter.or(batch.filter_failures);
+            for change in batch.changes {
+                let Some(change_item::Kind::Event(event)) = change.kind else { continue };
+                let waits = event.position >= checkpoint.next_position
+                    || checkpoint.pending.binary_search(&event.position).is_ok();
+                if waits && printed < self.limit && last < Some(event.position) {
+                    events::print(&event, output, Shown::Position)?;
+                    failures.add_event(&event);
+                    printed += 1;
+                    last = Some(event.position);
+                }
+            }
+            if batch.caught_up {
+                break;
+            }
+        }
+        failures.report(output)?;
+        output.notices(notices.into_iter().map(str::to_owned))?;
+        self.report_end(printed, 0, checkpoint.next_position, output)
+    }
+
+    /// Moves the first checkpoint of a reader to the first unprocessed event.
+    async fn to_changes_request(
+        &self,
+        client: &Client,
+        checkpoint: &v1::SubscriptionCheckpoint,
+    ) -> Result<v1::FollowChangesRequest, Failure> {
+        let mut request = v1::FollowChangesRequest {
+            subscription: Some(self.target.reference()),
+            upcast: self.upcast,
+            accept_incomplete: true,
+            ..Default::default()
+        };
+        if checkpoint.at_us > 0
+            && let Some(Changed::Opened(batch)) =
+                client.follow_changes(request.clone()).try_next().await?
+            && let Some(first) = v1::ReaderCheckpoint::parse(&batch.checkpoint)
+        {
+            let next_position = *checkpoint.pending.first().unwrap_or(&checkpoint.next_position);
+            request.checkpoint =
+                v1::ReaderCheckpoint { next_position, start_from: None, ..first }.to_text();
+        }
+        Ok(request)
+    }
+
+    fn report_end(
+        &self,
+        printed: u64,
+        lag: u64,
+        next_position: u64,
+        output: &mut Output,
+    ) -> Result<(), Failure> {
+        for (applies, notice) in [
             (printed == 0 && lag == 0, "no new event waits"),
             (printed == self.limit, "--limit is reached: more events may wait"),
             // The store does not report replays, and only processed events can be parked.
             (
-                checkpoint.next_position > 0,
+                next_position > 0,
                 "parked events and their replays are not shown; replays count as lag",
             ),
         ] {

@@ -180,6 +180,7 @@ impl Engine {
             None => return Err(not_found(name.to_owned())),
         }
         self.state.keys.summary.erasure_revision = self.keys().revision;
+        self.state.subscriptions.note_erasure(now_us);
         self.erasures.fetch_add(1, Ordering::SeqCst);
         Ok(true)
     }

@@ -7,13 +7,19 @@ use uuid::Uuid;
 use super::{StateReader, StreamRead};
 use crate::engine::error::ReadError;
 use crate::engine::subscriptions::{
-    JournalEntry, SubscriptionState, Subscriptions, VersionSet, journal_stream,
+    Dropped, JournalEntry, SubscriptionState, Subscriptions, VersionSet, journal_stream,
 };
 
 impl StateReader {
     /// The state of one subscription.
     pub fn subscription(&self, name: &str) -> Option<Arc<SubscriptionState>> {
         self.engine.read().subscriptions().get(name).cloned()
+    }
+
+    /// Since when the reader of a subscription owes an erasure, in microseconds since 1970 UTC.
+    pub fn erasure_owed_since_us(&self, name: &str) -> Option<u64> {
+        let engine = self.engine.read();
+        engine.subscriptions().get(name)?.reader?.owed_since_us(engine.keys())
     }
 
     /// The name of the subscription with this key.
@@ -40,6 +46,28 @@ impl StateReader {
     /// A counter that every change of a subscription increments, except progress.
     pub fn subscription_changes(&self) -> u64 {
         self.engine.read().subscriptions().changes()
+    }
+
+    /// The first position at or after `from` at which a subscription may have dropped an event. Examines the journal
+    /// from the position `journal_from` on.
+    pub fn first_dropped(
+        &self,
+        name: &str,
+        from: u64,
+        journal_from: u64,
+    ) -> Result<Option<u64>, ReadError> {
+        let stream_id = journal_stream(name);
+        let mut first = None;
+        let mut next = Some(self.first_version_from(&stream_id, from.max(journal_from))?);
+        while let Some(version) = next {
+            let page =
+                self.read_stream(&StreamRead { from: version, ..StreamRead::of(&stream_id) })?;
+            let entries = page.events.iter().filter_map(Dropped::of_event);
+            let later = entries.filter(|it| it.last_position >= from);
+            first = later.map(|it| it.first_position.max(from)).chain(first).min();
+            next = page.next;
+        }
+        Ok(first)
     }
 
     /// The journal entries of a subscription's parked events, from a journal version on, in the order of versions.

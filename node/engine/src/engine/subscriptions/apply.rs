@@ -10,6 +10,7 @@ use bytes::Bytes;
 use super::command::{
     Advance, Dropped, Parked, SubscriptionCommand, SubscriptionTarget, Unpark, UnparkedEntry,
 };
+use super::erasures::{AppliedErasures, ReaderErasures};
 use super::journal::{
     SUBSCRIPTIONS_STREAM, dropped_record, journal_stream, notice_record, parked_record,
 };
@@ -44,6 +45,9 @@ impl Engine {
                 Ok(Outcome::SubscriptionsAdvanced)
             }
             SubscriptionCommand::Unpark(unpark) => Ok(self.unpark(unpark)),
+            SubscriptionCommand::ConfirmErasures { target, applied } => {
+                Ok(self.confirm_erasures(&target, applied))
+            }
         }
     }
 
@@ -80,6 +84,7 @@ impl Engine {
             replaying: Arc::default(),
             held: Arc::default(),
             dropped: 0,
+            reader: None,
         };
         self.state.subscriptions.insert(name.clone(), state);
         Ok(self.record_change(&name))
@@ -168,6 +173,19 @@ impl Engine {
             state.progress = Some(Progress { at_us, ..progress });
         }
         Ok(())
+    }
+
+    fn confirm_erasures(
+        &mut self,
+        target: &SubscriptionTarget,
+        applied: AppliedErasures,
+    ) -> Outcome {
+        let Some(state) = self.find_target(target) else { return not_found(target) };
+        let reader = ReaderErasures::after(state.reader, applied, self.keys(), self.state.epoch_us);
+        if let Some(state) = self.state.subscriptions.get_mut(&target.name) {
+            state.reader = Some(reader);
+        }
+        Outcome::SubscriptionsAdvanced
     }
 
     /// Records events that a release has skipped.

@@ -7,6 +7,7 @@
 //!                    | reset:   target, next position
 //!                    | advance: count, advances
 //!                    | unpark:  target, replay (1), count, entries
+//!                    | confirm erasures: target, revision of the keys, time
 //! target  | name, id
 //! ```
 //!
@@ -20,6 +21,7 @@ use super::Subscriptions;
 use super::command::{
     Advance, Dropped, Parked, SubscriptionCommand, SubscriptionTarget, Unpark, UnparkedEntry,
 };
+use super::erasures::{AppliedErasures, ReaderErasures};
 use super::state::{HeldKeys, Pending, Progress, SubscriptionState};
 use super::version_set::VersionSet;
 use crate::event::Malformed;
@@ -31,6 +33,11 @@ const KIND_DELETE: u8 = 3;
 const KIND_RESET: u8 = 4;
 const KIND_ADVANCE: u8 = 5;
 const KIND_UNPARK: u8 = 6;
+pub(in crate::engine) const KIND_CONFIRM_ERASURES: u8 = 7;
+
+/// In a subscription with a reader, one of these marks and a number precede the flag of the progress, which is 0 or 1.
+const MARK_CONFIRMED: u8 = 2;
+const MARK_OWED: u8 = 3;
 
 impl SubscriptionCommand {
     /// Writes the command after the header that all commands have.
@@ -59,6 +66,12 @@ impl SubscriptionCommand {
             Self::Advance { advances } => {
                 buf.put_u8(KIND_ADVANCE);
                 put_all(buf, advances, Advance::put);
+            }
+            Self::ConfirmErasures { target, applied } => {
+                buf.put_u8(KIND_CONFIRM_ERASURES);
+                target.put(buf);
+                put_varint(buf, applied.revision);
+                put_varint(buf, applied.epoch_us);
             }
             Self::Unpark(unpark) => {
                 buf.put_u8(KIND_UNPARK);
@@ -89,6 +102,10 @@ impl SubscriptionCommand {
                 replay: flag(reader)?,
                 entries: read_all(reader, UnparkedEntry::read)?,
             }),
+            KIND_CONFIRM_ERASURES => Self::ConfirmErasures {
+                target: SubscriptionTarget::read(reader)?,
+                applied: AppliedErasures { revision: reader.varint()?, epoch_us: reader.varint()? },
+            },
             unknown => return Ok(Err(unknown)),
         }))
     }
@@ -253,6 +270,14 @@ impl SubscriptionState {
         for time_us in [self.created_at_us, self.updated_at_us] {
             put_varint(buf, time_us);
         }
+        if let Some(erasures) = self.reader {
+            let (mark, number) = match erasures {
+                ReaderErasures::Confirmed { erased_keys } => (MARK_CONFIRMED, erased_keys),
+                ReaderErasures::Owed { since_us } => (MARK_OWED, since_us),
+            };
+            buf.put_u8(mark);
+            put_varint(buf, number);
+        }
         put_option(buf, self.progress.as_ref(), Progress::put);
         put_varint(buf, self.parked.ranges_len() as u64);
         for range in self.parked.ranges() {
@@ -272,7 +297,15 @@ impl SubscriptionState {
         let (id, definition) = (reader.varint()?, copy_prefixed(reader)?);
         let (revision, generation, term) = (reader.varint()?, reader.varint()?, reader.varint()?);
         let (created_at_us, updated_at_us) = (reader.varint()?, reader.varint()?);
-        let progress = option(reader, Progress::read)?;
+        let mark = reader.u8()?;
+        let erasures = match mark {
+            0 | 1 => None,
+            MARK_CONFIRMED => Some(ReaderErasures::Confirmed { erased_keys: reader.varint()? }),
+            MARK_OWED => Some(ReaderErasures::Owed { since_us: reader.varint()? }),
+            _ => return Err(Malformed::NumberTooLarge),
+        };
+        let has_progress = if erasures.is_some() { flag(reader)? } else { mark == 1 };
+        let progress = has_progress.then(|| Progress::read(reader)).transpose()?;
         let mut parked = VersionSet::default();
         for _ in 0..reader.varint()? {
             let (start, end) = (reader.varint()?, reader.varint()?);
@@ -300,6 +333,7 @@ impl SubscriptionState {
             replaying: replaying.into(),
             held: held.into(),
             dropped: reader.varint()?,
+            reader: erasures,
         })
     }
 }

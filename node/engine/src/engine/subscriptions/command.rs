@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
+use super::erasures::AppliedErasures;
 use super::state::Progress;
 
 /// A change to subscriptions.
@@ -25,6 +26,8 @@ pub enum SubscriptionCommand {
     Advance { advances: Vec<Advance> },
     /// Removes events from the parked events.
     Unpark(Unpark),
+    /// Records that the subscription has a reader of changes, and which erasures it has applied.
+    ConfirmErasures { target: SubscriptionTarget, applied: AppliedErasures },
 }
 
 /// Identifies a subscription. The id excludes a subscription that was created later with the same name.

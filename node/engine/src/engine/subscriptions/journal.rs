@@ -71,7 +71,7 @@ struct ParkedData {
 }
 
 /// The JSON data of an event of type `$EventsDropped`.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 struct DroppedData {
     first_position: u64,
     last_position: u64,
@@ -154,6 +154,17 @@ impl SubscriptionNotice {
             change,
             definition: Bytes::copy_from_slice(event.data),
         })
+    }
+}
+
+impl Dropped {
+    /// Reads a journal event; `None` if it is not about dropped events.
+    pub(in crate::engine) fn of_event(recorded: &RecordedEvent) -> Option<Self> {
+        let event = recorded.event();
+        let data = (event.event_type == TYPE_DROPPED).then_some(event.data)?;
+        let DroppedData { first_position, last_position, events } =
+            serde_json::from_slice(data).ok()?;
+        Some(Self { first_position, last_position, events })
     }
 }
 

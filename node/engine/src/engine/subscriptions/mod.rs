@@ -12,6 +12,7 @@
 mod apply;
 mod codec;
 mod command;
+mod erasures;
 mod journal;
 mod state;
 mod version_set;
@@ -23,9 +24,11 @@ use std::sync::Arc;
 
 use uuid::Uuid;
 
+pub(super) use codec::KIND_CONFIRM_ERASURES;
 pub use command::{
     Advance, Dropped, Parked, SubscriptionCommand, SubscriptionTarget, Unpark, UnparkedEntry,
 };
+pub use erasures::{AppliedErasures, ReaderErasures};
 pub(super) use journal::SUBSCRIPTION_NOTICE_TYPES;
 pub use journal::{JournalEntry, SUBSCRIPTIONS_STREAM, SubscriptionNotice, journal_stream};
 pub use state::{HeldKeys, Pending, Progress, SubscriptionState};

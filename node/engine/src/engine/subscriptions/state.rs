@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::erasures::ReaderErasures;
 use super::version_set::VersionSet;
 use crate::engine::holds::Claim;
 
@@ -40,6 +41,8 @@ pub struct SubscriptionState {
     pub held: Arc<HeldKeys>,
     /// Number of events that the strategy of the buffer dropped, or a release skipped.
     pub dropped: u64,
+    /// `None`: no reader of changes has reported.
+    pub reader: Option<ReaderErasures>,
 }
 
 /// Keys whose later events wait for parked events, with the number of those parked events.

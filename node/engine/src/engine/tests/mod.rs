@@ -13,6 +13,7 @@ mod indexed_reads;
 mod key_life;
 mod levels;
 mod lifecycle;
+mod readers;
 mod reads;
 mod removed;
 mod rewritten;

@@ -111,6 +111,8 @@ pub const ERASURE_PAGES_MAX: usize = 10;
 pub const READER_SILENCE_MAX: Duration = Duration::from_secs(15);
 /// The same for a reader that has reported a problem. Its process may have been replaced.
 pub const READER_PROBLEM_AGE_MAX: Duration = Duration::from_secs(5);
+/// Time after which the health names a late report or erasure of a reader. A reader needs up to three ticks for both.
+pub const READER_DELAY_MAX: Duration = Duration::from_secs(5);
 /// Most readers of changes that the health of one subscription counts.
 pub const SUBSCRIPTION_READERS_MAX: usize = 16;
 /// Longest name of a reader, and longest reason of its problem, in bytes.

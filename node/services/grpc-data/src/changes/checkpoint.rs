@@ -4,13 +4,12 @@ use prost::Message as _;
 use reckon_api::v1::start_from::Kind;
 use reckon_api::v1::{HistoryMark, ReaderCheckpoint};
 use reckon_api::{Reason, v1};
+use reckon_delivery::erasures;
 use reckon_engine::engine::{ReadError, StateReader, SubscriptionState};
 use reckon_raft::Member;
 use reckon_requests::wire;
 use tonic::Status;
 use uuid::Uuid;
-
-use super::erasures;
 
 /// What the store has at the position of a mark.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -13,7 +13,7 @@ use reckon_engine::engine::holds::Claim;
 use reckon_engine::engine::{ReadError, RecordedEvent, StateReader, SubscriptionState};
 use reckon_engine::filter::selector::Selector;
 
-use crate::gaps::{Coverage, Gap, Gaps};
+use super::losses::Losses;
 use crate::subscriptions::start_of;
 
 /// The events that are read and not sent yet. Its methods may read files.
@@ -26,8 +26,7 @@ pub struct EventQueue {
     events: VecDeque<RecordedEvent>,
     /// The position and time of the last event, if its append may continue.
     open: Option<(u64, u64)>,
-    /// Below this position, the subscription may not have held removed events for the reader.
-    unheld: Option<(u64, Gaps)>,
+    pub losses: Losses,
 }
 
 /// A position below which all events are read.
@@ -39,14 +38,15 @@ pub struct Bound {
 }
 
 impl EventQueue {
-    /// Also returns the missing events, as far as a short search finds them.
+    /// Also begins the search for missing events.
     pub fn open(
         reader: &StateReader,
         selector: Arc<Selector>,
         state: &SubscriptionState,
         checkpoint: &ReaderCheckpoint,
-    ) -> Result<(Self, Gap), ReadError> {
-        let ReaderCheckpoint { next_position, started_at, .. } = *checkpoint;
+        mut losses: Losses,
+    ) -> Result<Self, ReadError> {
+        let next_position = checkpoint.next_position;
         let (claim, end) = (state.claim(), reader.next_position());
         let reader = &reader.with_claim(claim);
         let start = checkpoint.start_from.as_ref().map(start_of).unwrap_or_default();
@@ -54,41 +54,19 @@ impl EventQueue {
             0 => Source::new(Arc::clone(&selector), start).begin(reader)?.min(end),
             position => position,
         };
-        let acknowledged = state.progress.as_ref().map_or(0, |it| it.next_position);
-        // Until the reader has reached the end once, a deleted stream is gone and not missing.
-        let deleted_since = if begin < started_at { u64::MAX } else { started_at };
-        let held_from = started_at.max(acknowledged).max(state.id);
-        let (mut unheld, mut gap) = (None, Gap::default());
-        if next_position == 0 || begin < held_from {
-            let from = if next_position == 0 { start } else { Start::Position(begin) };
-            let gaps;
-            (gaps, gap) =
-                Gaps::from_start(reader, &selector, from, deleted_since, Coverage::Ahead)?;
-            unheld =
-                Some((held_from, gaps)).filter(|_| selector.stream().is_none() || gap.is_empty());
-        }
+        let from = if next_position == 0 { start } else { Start::Position(begin) };
+        losses.begin(reader, state, from, begin)?;
         let mut source = Source::new(selector, Start::Position(begin));
         source.begin(reader)?;
-        Ok((Self { source, claim, start, events: VecDeque::new(), open: None, unheld }, gap))
+        Ok(Self { source, claim, start, events: VecDeque::new(), open: None, losses })
     }
 
     /// Reads a page. Returns the position up to which its events should be sent.
-    pub fn read(&mut self, reader: &StateReader) -> Result<(Bound, Gap), ReadError> {
+    pub fn read(&mut self, reader: &StateReader) -> Result<Bound, ReadError> {
         let (reader, from) = (reader.with_claim(self.claim), self.source.next_position());
-        self.unheld.take_if(|(end, _)| from >= *end);
-        let watched = self.unheld.as_ref().map(|(_, gaps)| gaps.watch(&reader));
-        let page = self.source.page(
-            watched.as_ref().unwrap_or(&reader),
-            READ_PAGE_EVENTS_MAX,
-            READ_PAGE_BYTES_MAX,
-        )?;
-        let gap = match &self.unheld {
-            Some((_, gaps)) if let Some(stream_id) = self.source.selector().stream() => {
-                gaps.check_stream(&reader, stream_id, from)?
-            }
-            Some((end, gaps)) => gaps.check(&reader, from..=end - 1, Coverage::Read)?,
-            None => Gap::default(),
-        };
+        let watched = self.losses.watch(&reader, from)?;
+        let page = self.source.page(&watched, READ_PAGE_EVENTS_MAX, READ_PAGE_BYTES_MAX)?;
+        self.losses.check(&reader, from)?;
         let mut between = None;
         for event in page.events.into_iter().filter(|event| has_started(self.start, event)) {
             let previous = self.open.replace((event.position, event.epoch_us));
@@ -103,7 +81,7 @@ impl EventQueue {
         });
         let between = if self.open.is_none() { Some(read_to) } else { between };
         let position = between.unwrap_or(read_to);
-        Ok((Bound { position, is_between_appends: between.is_some(), is_end: page.caught_up }, gap))
+        Ok(Bound { position, is_between_appends: between.is_some(), is_end: page.caught_up })
     }
 
     /// Removes the events below a position.

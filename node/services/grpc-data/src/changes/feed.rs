@@ -6,6 +6,7 @@ use std::sync::Arc;
 use reckon_api::v1::change_item::Kind;
 use reckon_api::{Reason, v1};
 use reckon_delivery::definition::Definition;
+use reckon_delivery::erasures;
 use reckon_engine::engine::{ReadError, RecordedEvent, StateReader, SubscriptionState};
 use reckon_engine::filter::selector::Selector;
 use reckon_raft::Member;
@@ -14,13 +15,15 @@ use reckon_requests::wire;
 use tonic::Status;
 
 use super::events::{Bound, EventQueue};
-use super::{checkpoint, erasures, removals};
-use crate::gaps::Gap;
+use super::losses::Losses;
+use super::{checkpoint, removals};
 
 /// The changes of one call. [`Self::open`] and [`Self::next_batch`] may read files.
 pub struct Feed {
     member: Arc<Member>,
     pub selector: Arc<Selector>,
+    /// The same selector. Its failures concern removed events, and are not reported.
+    removal_selector: Arc<Selector>,
     upcasts: Option<Upcasting>,
     accepts_incomplete: bool,
     /// It is valid once `events` and `removals` are sent, if `is_between_appends`.
@@ -43,19 +46,27 @@ impl Feed {
         request: &v1::FollowChangesRequest,
         upcasts: Option<Upcasting>,
     ) -> Result<(Self, v1::ChangeBatch), Status> {
-        let selector = Definition::of(state)
-            .map_err(|error| Reason::Internal.plain(error.to_string()))?
-            .selector;
+        let compile =
+            || Definition::of(state).map_err(|error| Reason::Internal.plain(error.to_string()));
+        let Definition { selector, message, .. } = compile()?;
         let mut checkpoint = match checkpoint::parse(&request.checkpoint)? {
             None => checkpoint::first(&member, state),
             Some(saved) => checkpoint::resume(&member, state, saved)?,
         };
-        let opened = EventQueue::open(&member.reader(), Arc::clone(&selector), state, &checkpoint);
-        let (queue, gap) = opened.map_err(wire::read_failed)?;
+        let losses = Losses::new(
+            message.name,
+            Arc::clone(&selector),
+            request.keep_removed,
+            checkpoint.started_at,
+        );
+        let opened =
+            EventQueue::open(&member.reader(), Arc::clone(&selector), state, &checkpoint, losses);
+        let queue = opened.map_err(wire::read_failed)?;
         checkpoint.next_position = queue.source.next_position();
-        let feed = Self {
+        let mut feed = Self {
             member,
             selector,
+            removal_selector: compile()?.selector,
             upcasts,
             accepts_incomplete: request.accept_incomplete,
             checkpoint,
@@ -70,7 +81,7 @@ impl Feed {
             removals: VecDeque::new(),
             examined: None,
         };
-        let first = feed.finish(Vec::new(), gap)?;
+        let first = feed.finish(Vec::new())?;
         Ok((feed, first))
     }
 
@@ -87,17 +98,19 @@ impl Feed {
     }
 
     pub fn next_batch(&mut self) -> Result<v1::ChangeBatch, Status> {
-        let (changes, gap) = self.read(&self.member.reader()).map_err(wire::read_failed)?;
-        self.finish(changes, gap)
+        let changes = self.read(&self.member.reader()).map_err(wire::read_failed)?;
+        self.finish(changes)
     }
 
-    fn read(&mut self, reader: &StateReader) -> Result<(Vec<Kind>, Gap), ReadError> {
+    fn read(&mut self, reader: &StateReader) -> Result<Vec<Kind>, ReadError> {
         let history = checkpoint::history(&self.member);
         // An event loses its data if its key is erased when it is converted. So none follows its erasure with data.
         let erased =
             erasures::list(reader, history, self.checkpoint.erasures.get_or_insert_default())?;
         let mut changes: Vec<_> = erased.into_iter().map(Kind::ErasedKeyId).collect();
-        let gap = if self.events.is_empty() { self.advance(reader)? } else { Gap::default() };
+        if self.events.is_empty() {
+            self.advance(reader)?;
+        }
         for event in self.convert_events() {
             let earlier = self.removals.partition_point(|it| it.position < event.position);
             changes.extend(self.removals.drain(..earlier).map(Kind::Removal));
@@ -117,29 +130,29 @@ impl Feed {
             last_change: last_change.or(self.checkpoint.last_change),
             ..self.checkpoint
         };
-        Ok((changes, gap))
+        Ok(changes)
     }
 
     /// Reads the next events and removals, and moves the checkpoint behind them.
-    fn advance(&mut self, reader: &StateReader) -> Result<Gap, ReadError> {
-        let (checkpoint, mut gap) = (&mut self.checkpoint, Gap::default());
+    fn advance(&mut self, reader: &StateReader) -> Result<(), ReadError> {
+        let checkpoint = &mut self.checkpoint;
         if checkpoint.lacks_removals {
             self.removals =
-                removals::after_name(reader, &self.selector, &mut self.examined)?.into();
+                removals::after_name(reader, &self.removal_selector, &mut self.examined)?.into();
             checkpoint.lacks_removals = self.examined.is_some();
-            return Ok(gap);
+            return Ok(());
         }
         if checkpoint.next_position >= self.bound.position {
-            (self.bound, gap) = self.queue.read(reader)?;
+            self.bound = self.queue.read(reader)?;
         }
         let from = checkpoint.next_position.max(checkpoint.removals_from);
-        let page = removals::within(reader, &self.selector, from..self.bound.position)?;
+        let page = removals::within(reader, &self.removal_selector, from..self.bound.position)?;
         checkpoint.next_position = page.ends_at.unwrap_or(self.bound.position);
         checkpoint.lacks_removals = page.lacks_removals;
         self.is_between_appends = page.ends_at.is_some() || self.bound.is_between_appends;
         self.events = self.queue.take_below(checkpoint.next_position).collect();
         self.removals = page.removals.into();
-        Ok(gap)
+        Ok(())
     }
 
     fn convert_events(&mut self) -> Vec<v1::Event> {
@@ -156,13 +169,15 @@ impl Feed {
         converted
     }
 
-    fn finish(&self, changes: Vec<Kind>, gap: Gap) -> Result<v1::ChangeBatch, Status> {
+    fn finish(&mut self, changes: Vec<Kind>) -> Result<v1::ChangeBatch, Status> {
+        let gap = std::mem::take(&mut self.queue.losses.gap);
+        let has_skipped = std::mem::take(&mut self.queue.losses.has_skipped);
         if let Some(removed) = gap.removed.filter(|_| !self.accepts_incomplete) {
             return Err(events_missing(removed));
         }
         let mut batch = v1::ChangeBatch {
             changes: changes.into_iter().map(|kind| v1::ChangeItem { kind: Some(kind) }).collect(),
-            incomplete: gap.removed.is_some(),
+            incomplete: gap.removed.is_some() || has_skipped,
             doubt: gap.doubt,
             filter_failures: self.selector.take_failures(),
             ..v1::ChangeBatch::default()

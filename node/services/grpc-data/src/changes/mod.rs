@@ -3,21 +3,22 @@
 //! The node merges the three and checks the history, so a reader only has to save one text.
 
 mod checkpoint;
-mod erasures;
 mod events;
 mod feed;
 mod follow;
+mod losses;
 mod removals;
+mod report;
 
 use std::sync::Arc;
 
+use reckon_api::v1;
 use reckon_api::v1::changes_client::ChangesClient;
-use reckon_api::{Reason, v1};
-use reckon_base::limits::{READER_MESSAGE_BYTES_MAX, READER_NAME_BYTES_MAX};
+use reckon_delivery::erasures;
 use reckon_engine::engine::FeatureLevel;
 use reckon_raft::Member;
 use reckon_requests::admission::{self, Admission};
-use reckon_requests::leading::{Leading, Router};
+use reckon_requests::leading::Router;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::upcast::Upcasts;
 use reckon_requests::{consistency, leader_handlers, level, serve};
@@ -72,35 +73,6 @@ impl ChangesService {
         })
         .await
     }
-
-    async fn report_here(
-        &self,
-        leading: Leading,
-        report: v1::ReportReaderRequest,
-    ) -> Result<v1::ReportReaderResponse, Status> {
-        leading.require_level(FeatureLevel::HOLDS)?;
-        check_lengths(&report)?;
-        let (member, reader) = (Arc::clone(&leading.member), leading.member.reader());
-        let state = find(&reader, report.subscription.as_ref())?.state;
-        let acknowledged = state.progress.as_ref().map_or(0, |it| it.next_position);
-        let advanced = checkpoint::parse(&report.checkpoint)?.filter(|saved| {
-            (acknowledged.saturating_add(1)..=reader.next_position()).contains(&saved.next_position)
-                && saved.history == checkpoint::history(&member)
-                && saved.selection == checkpoint::selection(&state)
-        });
-        if let Some(saved) = advanced
-            && !admission::read_state(&member, leading.deadline, move |it| {
-                checkpoint::has_diverged(it, &saved)
-            })
-            .await?
-        {
-            let upto = Some(v1::ack_request::Upto::Position(saved.next_position - 1));
-            let ack = v1::AckRequest { subscription: report.subscription.clone(), upto };
-            self.subscriptions.ack_here(leading, ack).await?;
-        }
-        self.subscriptions.emitters(&member).note_reader(state.id, report).await;
-        Ok(v1::ReportReaderResponse {})
-    }
 }
 
 /// Waits until the member has all committed changes. Otherwise its lag would look like another history.
@@ -108,27 +80,4 @@ async fn catch_up(member: &Member, deadline: Instant) -> Result<(), Status> {
     consistency::ensure(member, None, deadline).await?;
     admission::check_activated(member)?;
     level::require(member, FeatureLevel::HOLDS)
-}
-
-fn check_lengths(report: &v1::ReportReaderRequest) -> Result<(), Status> {
-    let (reason, message) =
-        report.problem.as_ref().map_or((0, 0), |it| (it.reason.len(), it.message.len()));
-    for (field, bytes, limit, maximum) in [
-        ("reader", report.reader.len(), "reader_name_bytes_max", READER_NAME_BYTES_MAX),
-        ("problem.reason", reason, "reader_name_bytes_max", READER_NAME_BYTES_MAX),
-        ("problem.message", message, "reader_message_bytes_max", READER_MESSAGE_BYTES_MAX),
-    ] {
-        if bytes > maximum {
-            return Err(Reason::LimitExceeded.status(
-                format!("{field} has {bytes} bytes, must have at most {maximum}"),
-                [
-                    ("field", field),
-                    ("limit", limit),
-                    ("value", &bytes.to_string()),
-                    ("maximum", &maximum.to_string()),
-                ],
-            ));
-        }
-    }
-    Ok(())
 }

@@ -82,7 +82,7 @@ fn of_streams(
 ) -> Result<Vec<v1::Removal>, ReadError> {
     let mut removals = Vec::new();
     for StreamSummary { stream_id, first_version, status, .. } in streams {
-        if first_version > 0 && may_concern(reader, &stream_id, selector)? {
+        if first_version > 0 && may_concern(reader, &stream_id, first_version, selector)? {
             removals.push(v1::Removal {
                 stream_id,
                 first_version,
@@ -98,6 +98,7 @@ fn of_streams(
 fn may_concern(
     reader: &StateReader,
     stream_id: &str,
+    first_version: u64,
     selector: &Selector,
 ) -> Result<bool, ReadError> {
     if let Some(is_selected) = selector.selects_stream(stream_id) {
@@ -106,7 +107,22 @@ fn may_concern(
     let watch = LossWatch::new(EVERYWHERE, 0);
     let read = AllRead { include_system: true, select: Some(selector), ..AllRead::default() };
     reader.with_watch(&watch).find_in_stream(stream_id, &read)?;
-    Ok(watch.take() != Missing::default())
+    let Missing { lost, doubt } = watch.take();
+    Ok(lost.is_some()
+        || (doubt.is_some() && !selects_none(reader, stream_id, first_version, selector)))
+}
+
+/// Evaluates a selector on the data below a version. False if that exceeds a page, or is reclaimed, erased or unreadable.
+fn selects_none(reader: &StateReader, stream_id: &str, end: u64, selector: &Selector) -> bool {
+    let read = StreamRead { last: end - 1, ..StreamRead::of(stream_id) };
+    end <= read.events_max as u64
+        && reader.with_removed_from(0).read_stream(&read).is_ok_and(|page| {
+            page.events.len() as u64 == end
+                && page
+                    .events
+                    .iter()
+                    .all(|it| !it.is_erased() && matches!(selector.selects(it), Ok(false)))
+        })
 }
 
 #[cfg(test)]

@@ -227,7 +227,8 @@ impl SubscriptionsService {
         let command = SubscriptionCommand::Reset { target, next_position };
         let (state, _) = changed_state(self.change(&leading, &found.name, command).await?)?;
         let subscription = Some(self.describe(&found.name, &state).await?);
-        Ok(v1::ResetSubscriptionResponse { subscription, left_out, doubt })
+        let has_reader = self.emitters(&leading.member).has_reader(&state).await;
+        Ok(v1::ResetSubscriptionResponse { subscription, left_out, doubt, has_reader })
     }
 
     /// Validates a definition and fills in all defaults.

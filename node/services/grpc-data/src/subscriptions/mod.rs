@@ -30,6 +30,7 @@ use reckon_requests::{leader_handlers, serve};
 
 pub(crate) use self::definitions::{find, start_of};
 pub(crate) use self::follow::wait_for_memory;
+pub(crate) use self::on_leader::decide;
 
 /// The subscriptions service of one node.
 #[derive(Debug, Clone)]

@@ -14,7 +14,7 @@ use tonic::transport::Channel;
 use super::SubscriptionsService;
 
 /// Proposes a command and returns its outcome.
-pub(super) async fn decide(
+pub(crate) async fn decide(
     leading: &Leading,
     command: SubscriptionCommand,
 ) -> Result<Outcome, Status> {

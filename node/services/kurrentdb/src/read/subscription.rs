@@ -104,6 +104,11 @@ pub(super) async fn open(
             .follow(subscription.cursor.last_version.is_none() && subscription.is_of_stream())
             .await?;
     }
+    if matches!(place, Place::At(_)) && from > 0 {
+        let request = subscription.to_request(v1::read_from::Kind::At(from));
+        let stream = subscription.cursor.selection.source.name().to_owned();
+        task::spawn(log_removed(store.clone(), stream, request));
+    }
     let text = (store.admission.node().environment().new_id)().to_string();
     let mut first = PageBuilder::default();
     first.add(Content::Confirmation(api::Text { text }));
@@ -114,6 +119,20 @@ pub(super) async fn open(
         Ok(Some((subscription.next_page().await?, subscription)))
     });
     Ok(stream::iter([Ok(first.finish())]).chain(pages).boxed())
+}
+
+/// The protocol cannot report removed events, and its clients would repeat a refused call without end.
+async fn log_removed(store: Store, stream: String, request: v1::FollowRequest) {
+    let Ok(mut follower) = store.subscriptions.follow(Request::new(request)).await else { return };
+    if let Some(Ok(v1::FollowResponse { message: Some(Message::Header(header)) })) =
+        follower.next().await
+        && header.left_out.is_some_and(|it| it.removed.is_some())
+    {
+        tracing::warn!(
+            stream,
+            "a catch-up subscription of a KurrentDB client skips removed events"
+        );
+    }
 }
 
 /// The first version or position that a cursor does not cover.
@@ -209,21 +228,25 @@ impl Subscription {
     /// Opens the follower stream. For a filter it returns all events, because each counts towards a checkpoint.
     async fn follow(&mut self, is_from_end: bool) -> Result<(), Status> {
         use v1::read_from::Kind;
-        let selection = &self.cursor.selection;
         let kind = if is_from_end {
             Kind::End(true)
         } else {
             Kind::At(self.next.max(end_of(&self.cursor)))
         };
-        let request = v1::FollowRequest {
+        let request = self.to_request(kind);
+        self.follower = Some(self.store.subscriptions.follow(Request::new(request)).await?);
+        Ok(())
+    }
+
+    fn to_request(&self, kind: v1::read_from::Kind) -> v1::FollowRequest {
+        let selection = &self.cursor.selection;
+        v1::FollowRequest {
             selector: (!matches!(selection.source, Source::All(_)))
                 .then(|| selection.source.selector()),
             from: Some(v1::ReadFrom { kind: Some(kind) }),
             include_system: selection.includes_system_events(),
             ..v1::FollowRequest::default()
-        };
-        self.follower = Some(self.store.subscriptions.follow(Request::new(request)).await?);
-        Ok(())
+        }
     }
 
     fn add_caught_up(&mut self, next_position: u64, page: &mut PageBuilder) {

@@ -59,6 +59,8 @@ class Changes(EndlessCursor[ChangeBatch]):
         self._has_callback = on_incomplete is not None
         self._has_begun = self._is_caught_up = False
         self._unfinished: list[Event | Removal | Erasure] = []
+        self._has_erasures = False
+        self._postponed: changes_pb2.ChangeBatch | None = None
         self._report_due_s = caller.transport.now_s()
 
     async def _open(self) -> None:
@@ -74,7 +76,12 @@ class Changes(EndlessCursor[ChangeBatch]):
             await self._handle(first)
 
     async def _receive(self, call: Call) -> None:
-        if (message := await receive_until(call, self._stop)) is not None:
+        if self._postponed is not None:
+            await self._report_saved(self._postponed.checkpoint, caught_up=True)
+            postponed = self._postponed
+            self._postponed = None
+            await self._handle(postponed)
+        elif (message := await receive_until(call, self._stop)) is not None:
             self._has_warned = False
             await self._handle(message)
 
@@ -88,9 +95,17 @@ class Changes(EndlessCursor[ChangeBatch]):
         if message.HasField("filter_failures"):
             self._report(IncompleteError(filter_failures=message.filter_failures))
         self._unfinished += map(_decode_change, message.changes)
+        self._has_erasures |= any(it.HasField("erased_key_id") for it in message.changes)
+        if message.caught_up and self._has_erasures:
+            # A program may end when it has caught up, so the store must first learn that the erasures are saved.
+            self._has_erasures = False
+            self._postponed = changes_pb2.ChangeBatch(
+                checkpoint=message.checkpoint, next_position=message.next_position, caught_up=True
+            )
+        caught_up = message.caught_up and self._postponed is None
         if message.checkpoint:
             changes, self._unfinished = self._unfinished, []
-            self._ready.append(ChangeBatch(changes, message.checkpoint, message.next_position, message.caught_up))
+            self._ready.append(ChangeBatch(changes, message.checkpoint, message.next_position, caught_up))
             self._request.checkpoint, self._is_caught_up = message.checkpoint, message.caught_up
         # This comes last, so that a cancelled step loses no message.
         if self._caller.transport.now_s() >= self._report_due_s:

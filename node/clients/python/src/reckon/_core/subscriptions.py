@@ -164,6 +164,7 @@ class SubscriptionOperations:
         checkpoint: str | None = None,
         upcast: bool = False,
         accept_incomplete: bool = False,
+        keep_removed: bool = False,
         name: str = "",
         stop: Stop | None = None,
         on_incomplete: OnIncomplete | None = None,
@@ -173,12 +174,14 @@ class SubscriptionOperations:
         Save each batch with its checkpoint before the next step. A checkpoint of another history raises
         `HistoryChangedError`. Missing events raise `IncompleteError`; with `accept_incomplete` they go to
         `on_incomplete`, or else to the log. Outages and failed filters are as in `follow`. `name` tells readers apart.
+        Set `keep_removed` if your copy ignores removals: then deleted and skipped events count as missing too.
         """
         request = FollowChangesRequest(
             subscription=_refer(subscription),
             checkpoint=check_optional_text("checkpoint", checkpoint),
             upcast=upcast,
             accept_incomplete=accept_incomplete,
+            keep_removed=keep_removed,
         )
         return Changes(self._caller, request, check_text("name", name), stop, on_incomplete)
 

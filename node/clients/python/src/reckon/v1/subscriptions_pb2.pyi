@@ -178,14 +178,16 @@ class ResetSubscriptionRequest(_message.Message):
     def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., to: _Optional[_Union[_subscription_pb2.StartFrom, _Mapping]] = ...) -> None: ...
 
 class ResetSubscriptionResponse(_message.Message):
-    __slots__ = ("subscription", "left_out", "doubt")
+    __slots__ = ("subscription", "left_out", "doubt", "has_reader")
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     LEFT_OUT_FIELD_NUMBER: _ClassVar[int]
     DOUBT_FIELD_NUMBER: _ClassVar[int]
+    HAS_READER_FIELD_NUMBER: _ClassVar[int]
     subscription: Subscription
     left_out: LeftOut
     doubt: bool
-    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., doubt: bool = ...) -> None: ...
+    has_reader: bool
+    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., doubt: bool = ..., has_reader: bool = ...) -> None: ...
 
 class AckRequest(_message.Message):
     __slots__ = ("subscription", "position", "stream_version")

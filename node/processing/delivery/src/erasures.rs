@@ -2,7 +2,9 @@
 
 use reckon_api::v1::ErasureCursor;
 use reckon_base::limits::ERASURE_PAGES_MAX;
-use reckon_engine::engine::{ReadError, StateReader};
+use reckon_engine::engine::{
+    AppliedErasures, ReadError, ReaderErasures, StateReader, SubscriptionState,
+};
 
 /// The cursor after all erasures so far.
 pub fn from_now(reader: &StateReader, history: u64) -> ErasureCursor {
@@ -17,6 +19,22 @@ pub fn are_due(reader: &StateReader, history: u64, cursor: &ErasureCursor) -> bo
     cursor.history != history
         || cursor.next_page > 0
         || !(keys.erasure_revision()..=keys.revision()).contains(&cursor.revision)
+}
+
+/// The erasures that the reported cursor of a reader confirms; `None` if the replicated state would not change.
+pub fn to_confirm(
+    reader: &StateReader,
+    state: &SubscriptionState,
+    history: u64,
+    cursor: Option<ErasureCursor>,
+) -> Option<AppliedErasures> {
+    let now = from_now(reader, history);
+    let valid = cursor.filter(|it| it.history == history && it.revision <= now.revision);
+    // A new reader has no erased data yet.
+    let cursor = valid.or_else(|| state.reader.is_none().then_some(now))?;
+    let applied = AppliedErasures { revision: cursor.revision, epoch_us: cursor.epoch_us };
+    let after = ReaderErasures::after(state.reader, applied, &reader.keys(), now.epoch_us);
+    (state.reader != Some(after)).then_some(applied)
 }
 
 /// Returns the ids of some erased keys, and advances the cursor. May read files.
