@@ -63,6 +63,9 @@ func (c *Client) ResetSubscription(
 	request := &reckonv1.ResetSubscriptionRequest{Subscription: referTo(name), To: from}
 	answer, err := Call(ctx, c, c.subscriptions.Reset, request)
 	reportLeftOut(ctx, name, from, answer.GetLeftOut())
+	if answer.GetHasReader() {
+		slog.WarnContext(ctx, "reckon: the reset rebuilds nothing: a reader continues at its own checkpoint", "subscription", name)
+	}
 	return answer, err
 }
 

@@ -96,7 +96,9 @@ export async function resetSubscription(
   const { signal } = options;
   const definition = encodeFrom(to).case === "at" ? await getDefinition(connection, name, signal) : undefined;
   const request = { subscription: refer(name), to: { kind: encodeStart(to, definition?.selector?.kind) } };
-  reportLack(name, await ask(connection, v1.Subscriptions.method.reset, request, signal), to, options);
+  const answer = await ask(connection, v1.Subscriptions.method.reset, request, signal);
+  if (answer.hasReader) warn(`the reset of ${name} rebuilds nothing: its reader continues at its own checkpoint`);
+  reportLack(name, answer, to, options);
 }
 
 export async function replayParked(connection: Connection, name: string, options: ReplayOptions): Promise<number> {

@@ -125,8 +125,12 @@ impl Prober {
     fn update_members(&self, member: &Member) {
         let now_us = (self.shared.node.environment().clock)();
         let mut roster = self.shared.roster.lock();
+        let before = roster.addresses();
         roster.set_members(other_members(member), now_us);
         self.update_gauges(&roster);
+        if roster.addresses() != before {
+            self.shared.noticed.send_modify(|_| {});
+        }
     }
 
     fn record(&self, other: &v1::Member, outcome: &Outcome, failures_max: u32) {
@@ -156,6 +160,7 @@ impl Prober {
 
     /// The health of the other members, and the number of the last notice in it.
     pub fn view_and_number(&self, member: &Member) -> (v1::HealthResponse, u64) {
+        self.update_members(member);
         let settings = *self.shared.settings.borrow();
         let roster = self.shared.roster.lock();
         let view = v1::HealthResponse {
@@ -167,7 +172,12 @@ impl Prober {
         (view, roster.noticed())
     }
 
-    /// The number of the last notice; the receiver is notified of each new one.
+    /// The node ids and client addresses of the other members.
+    pub fn addresses(&self) -> Vec<(u64, String)> {
+        self.shared.roster.lock().addresses()
+    }
+
+    /// The number of the last notice. The receiver is notified of each new one, and of changed [`Self::addresses`].
     pub fn noticed(&self) -> watch::Receiver<u64> {
         self.shared.noticed.subscribe()
     }

@@ -111,6 +111,11 @@ impl Roster {
         described.collect()
     }
 
+    /// The node ids with their client addresses.
+    pub fn addresses(&self) -> Vec<(u64, String)> {
+        self.members.iter().map(|(id, it)| (*id, it.member.client_address.clone())).collect()
+    }
+
     /// The state of a member; `Unknown` if there is no such member.
     pub fn state(&self, node_id: u64) -> HealthState {
         self.members.get(&node_id).map(|tracked| tracked.standing.state()).unwrap_or_default()

@@ -215,8 +215,12 @@ impl Watch {
         let mut wake = health.prober.noticed();
         let (mut last_sent, mut current) = (0, true);
         let mut last_level = v1::MemoryLevel::Normal;
+        let is_client = memory.is_none();
+        let mut addresses = Vec::new();
         loop {
             wake.borrow_and_update();
+            // A client library moves to these addresses if its endpoints fail.
+            current |= is_client && addresses != health.prober.addresses();
             let mut messages = Vec::new();
             match health.prober.notices_after(last_sent) {
                 Some(notices) if !current => {
@@ -227,6 +231,11 @@ impl Watch {
                     let (view, number) = health.prober.view_and_number(&self.member);
                     last_sent = number;
                     current = false;
+                    addresses = view
+                        .members
+                        .iter()
+                        .map(|it| (it.node_id, it.client_address.clone()))
+                        .collect();
                     messages.push(Message::Current(view));
                 }
             }

@@ -1,8 +1,9 @@
 //! A reader whose only endpoint fails.
 
-use reckon_api::Client;
 use reckon_api::client::Options;
-use reckon_testkit::{NodeProcess, Store};
+use reckon_api::v1::watch_health_response::Message;
+use reckon_api::{Client, v1};
+use reckon_testkit::{DEADLINE, NodeProcess, Store};
 
 use super::{Reader, run};
 
@@ -23,6 +24,24 @@ async fn check(fail: fn(&NodeProcess, &NodeProcess)) {
     run(leader, "append a --type T");
     while reader.read(&mut call).await.unwrap() != "a@0" {}
     reader.report(None).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn client_watch_follows_the_membership() {
+    let store = Store::start(3);
+    let leader = store.ready().await;
+    let node = &store.nodes[leader];
+    let watch = node.health().watch_health(v1::WatchHealthRequest { client: true }).await;
+    let mut watch = watch.unwrap().into_inner();
+    let mut count_members = async || loop {
+        let answer = tokio::time::timeout(DEADLINE, watch.message()).await.unwrap();
+        if let Some(Message::Current(view)) = answer.unwrap().unwrap().message {
+            return view.members.len();
+        }
+    };
+    assert_eq!(count_members().await, 2);
+    run(node, &format!("members remove {} --yes", store.nodes[(leader + 1) % 3].name));
+    assert_eq!(count_members().await, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
