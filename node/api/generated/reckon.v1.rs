@@ -3057,6 +3057,10 @@ pub struct ReadRequest {
     /// begins. An event whose upcast fails is returned as it is stored, with `upcast_error`.
     #[prost(bool, tag = "8")]
     pub upcast: bool,
+    /// Needs `upcast`. The first batch also has the `upcast_revisions` of these event types, even if it has no events.
+    /// `$all` names one revision for all types. At most 10,000.
+    #[prost(string, repeated, tag = "9")]
+    pub revisions_of: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadResponse {
@@ -3111,6 +3115,19 @@ pub struct EventBatch {
     /// With `overtaken`, in a call for several streams: the position of one of the missing events.
     #[prost(uint64, optional, tag = "24")]
     pub removed_position: ::core::option::Option<u64>,
+    /// Only in `Read` with `upcast`: one for each type of the events. Nodes before version 0.2.5 send none.
+    #[prost(message, repeated, tag = "25")]
+    pub upcast_revisions: ::prost::alloc::vec::Vec<UpcastRevision>,
+}
+/// Identifies the upcasts that a read applies to an event type. A state that was folded from such events stays valid
+/// while the revision is the same.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpcastRevision {
+    #[prost(string, tag = "1")]
+    pub event_type: ::prost::alloc::string::String,
+    /// Depends only on the current version and the steps. Empty: the type has no version above 1.
+    #[prost(string, tag = "2")]
+    pub revision: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadAllRequest {

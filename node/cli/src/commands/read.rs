@@ -86,6 +86,7 @@ impl Read {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let reading = client
             .read(v1::ReadRequest {
+                revisions_of: Vec::new(),
                 direction: self.options.direction(),
                 from: self.from.map(From::to_message),
                 limit: self.options.limit.unwrap_or(0),

@@ -66,6 +66,7 @@ var values = map[string]any{
 	"nan":          math.NaN(),
 	"cycle":        func() any { cycle := []any{nil}; cycle[0] = cycle; return cycle }(),
 	"set":          map[string]struct{}{"a": {}},
+	"shared":       func() any { line := map[string]any{}; return []any{line, line} }(),
 	"tuple":        [2]int{1, 2},
 	"integer-keys": map[int]int{1: 2},
 	"hidden":       hidden{1},

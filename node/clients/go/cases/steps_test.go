@@ -3,6 +3,7 @@ package cases
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"iter"
@@ -28,6 +29,7 @@ type run struct {
 	name  string
 
 	upcasts    bool
+	isStrict   bool
 	checkpoint *string
 	keyIDs     map[string]bool
 }
@@ -98,8 +100,19 @@ func (r run) apply(verb string, words []string) (any, error) {
 			state = []any{find(values, word)}
 		}
 		return "", store.SaveSnapshot(ctx, name, 1, state, nil)
-	case "decide", "upcast":
-		r.upcasts = verb == "upcast"
+	case "schema":
+		return r.registerSchema(name, number(0), padded[1])
+	case "other-schema":
+		return r.registerSchema(name+"-other", 2, "1")
+	case "delete-schema":
+		return r.deleteSchema(name)
+	case "foreign-snapshot":
+		data := must(json.Marshal([]any{find(values, word)}))
+		request := &reckonv1.SaveSnapshotRequest{StreamId: name, Version: 1, Data: data, Metadata: []byte(padded[1])}
+		return silently(reckon.Call(ctx, store, reckonv1.NewSnapshotsClient(store.Conn()).Save, request))
+	case "decide", "upcast", "strict":
+		r.upcasts = verb != "decide"
+		r.isStrict = verb == "strict"
 		return decide[any](r, word, uint(number(1)))
 	case "restore":
 		return find(conversions, word)(r, word, uint(number(1)))
@@ -216,8 +229,11 @@ func decide[Value any](r run, value string, every uint) (any, error) {
 		Evolve: func([]Value, reckon.Event) ([]Value, error) { folded++; return state, nil },
 		Decide: func([]Value) ([]reckon.NewEvent, error) { return nil, nil },
 
-		SnapshotSchemaVersion: 1, SnapshotEvery: every, AllowRemoved: true, Upcast: r.upcasts,
+		SnapshotSchemaVersion: 1, SnapshotEvery: every, AllowRemoved: !r.isStrict, Upcast: r.upcasts,
 	})
+	if errors.As(err, new(*reckon.IncompleteError)) {
+		return "incomplete", nil
+	}
 	if !reflect.DeepEqual(decision.State, state) {
 		r.Errorf("the state is %v", decision.State)
 	}

@@ -35,6 +35,7 @@ type Client struct {
 	snapshots      reckonv1.SnapshotsClient
 	subscriptions  reckonv1.SubscriptionsClient
 	changes        reckonv1.ChangesClient
+	recent         *recentFolds
 
 	resolver *manual.Resolver
 	// turn rises when the client leaves a node, and selects the next one. turnLock protects it and leaderProbedAt.
@@ -58,6 +59,7 @@ func Connect(url string, options ...grpc.DialOption) (*Client, error) {
 		return nil, err
 	}
 	c := &Client{settings: settings, attemptTimeout: attemptTimeoutFirst, resolver: manual.NewBuilderWithScheme("reckon")}
+	c.recent = &recentFolds{}
 	c.resolver.InitialState(c.orderAddresses(0))
 	delays := backoff.Config{BaseDelay: backoffFirst, Multiplier: 2, Jitter: backoffJitter, MaxDelay: backoffMax}
 	defaults = append(defaults,

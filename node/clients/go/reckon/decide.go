@@ -23,7 +23,8 @@ type Decider[State any] struct {
 	// Attempts limits how often Decide runs. Default: 10.
 	Attempts uint
 	// SnapshotSchemaVersion makes [Decide] begin with the latest snapshot of this schema version, which is 1 for a
-	// snapshot that was saved without one. 0: snapshots are not used.
+	// snapshot that was saved without one. 0: snapshots are not used. It is the version of the fold: raise it when
+	// State, Initial or Evolve changes.
 	SnapshotSchemaVersion uint32
 	// Upcast converts each event to the current schema version of its type. A failed upcast is an error.
 	Upcast bool
@@ -56,27 +57,26 @@ type Decision[State any] struct {
 // It returns an [IncompleteError] if events that no snapshot includes are removed or erased. A deleted stream begins
 // with the initial state, as it meets [NoStream].
 func Decide[State any](ctx context.Context, c *Client, stream string, decider Decider[State]) (Decision[State], error) {
-	return decider.run(ctx, c, stream, func(decision *Decision[State]) (Guard, error) {
-		included, err := decider.restore(ctx, c, stream, &decision.State)
-		if err != nil {
-			return nil, err
+	f := streamFold[State]{Decider: decider, client: c, stream: stream}
+	decision, events, err := decider.run(ctx, c, stream, func(decision *Decision[State]) (Guard, error) {
+		f.decision = decision
+		err := f.load(ctx)
+		for err == nil && f.read.hasChanged {
+			err = f.load(ctx)
 		}
-		// The read begins with the last event of the snapshot, so that it reports a deletion since the loading.
-		r := reading{stream: &stream, ReadOptions: ReadOptions{From: At(max(included, 1) - 1), Upcast: decider.Upcast}}
-		isWhole, err := decider.fold(decision, included, r.events(ctx, c))
-		if r.header == nil && isAbsent(err) {
-			*decision = decider.begin()
-			return NoStream, nil
-		} else if err != nil {
-			return nil, err
+		if err != nil || f.end == 0 {
+			return NoStream, err
 		}
-		// A snapshot of an incomplete history would hide the lack from later decisions.
-		folded := r.header.end - min(max(included, r.header.first), r.header.end)
-		if every := uint64(decider.SnapshotEvery); isWhole && every > 0 && folded >= every {
-			decider.save(ctx, c, stream, r.header.end-1, decision.State)
-		}
-		return AtVersion(r.header.end - 1), nil
+		c.recent.add(foldKey{stream: stream, version: f.end - 1}, f.revisions)
+		return AtVersion(f.end - 1), nil
 	})
+	for _, appended := range decision.Appended.GetStreams() {
+		for _, event := range events {
+			f.read.include(f.revisions, event.Type)
+		}
+		c.recent.add(foldKey{stream: stream, version: appended.LastVersion, isAppended: true}, f.revisions)
+	}
+	return decision, err
 }
 
 // DecideByQuery is [Decide] for the events of all streams that match a query. It appends to stream, on the condition
@@ -93,7 +93,8 @@ func DecideByQuery[State any](
 	if every := decider.SnapshotEvery; every != 0 {
 		return Decision[State]{}, invalidField("SnapshotEvery", "is %d, but a query has no snapshots", every)
 	}
-	return decider.run(ctx, c, stream, func(decision *Decision[State]) (Guard, error) {
+	decision, _, err := decider.run(ctx, c, stream, func(decision *Decision[State]) (Guard, error) {
+		*decision = decider.begin()
 		condition := Condition{Query: query}
 		options := &ReadOptions{Upcast: decider.Upcast, OnOpen: func(next uint64) { condition.FromPosition = next }}
 		options.OnDoubt = func() { decision.Doubt = true }
@@ -103,33 +104,34 @@ func DecideByQuery[State any](
 		}
 		return condition, err
 	})
+	return decision, err
 }
 
+// run also returns the events of the last attempt.
 func (d Decider[State]) run(
 	ctx context.Context, c *Client, stream string, load func(*Decision[State]) (Guard, error),
-) (Decision[State], error) {
+) (decision Decision[State], events []NewEvent, _ error) {
 	if d.Evolve == nil || d.Decide == nil {
-		return Decision[State]{}, invalidField("decider", "needs both Evolve and Decide")
+		return decision, nil, invalidField("decider", "needs both Evolve and Decide")
 	}
 	for attempts := 1; ; attempts++ {
-		decision := d.begin()
 		guard, err := load(&decision)
 		if err != nil {
-			return decision, err
+			return decision, events, err
 		}
-		events, err := d.Decide(decision.State)
+		events, err = d.Decide(decision.State)
 		if err != nil || len(events) == 0 {
-			return decision, err
+			return decision, events, err
 		}
 		decision.Appended, err = c.Append(ctx, stream, guard, events...)
 		if !errors.Is(err, ErrWrongExpectedVersion) && !errors.Is(err, ErrAppendConditionFailed) {
-			return decision, err
+			return decision, events, err
 		}
 		if uint(attempts) >= cmp.Or(d.Attempts, decideAttemptsDefault) {
-			return decision, fmt.Errorf("gave up after %d conflicts: %w", attempts, err)
+			return decision, events, fmt.Errorf("gave up after %d conflicts: %w", attempts, err)
 		}
 		if err := sleep(ctx, randomBackoff(attempts)); err != nil {
-			return decision, err
+			return decision, events, err
 		}
 	}
 }

@@ -74,6 +74,10 @@ const (
 
 	// SnapshotEvery keeps this many snapshots of a stream.
 	snapshotsKept = 3
+	// Half of the metadata of a snapshot.
+	revisionsBytesMax = 32 << 10
+	// SaveSnapshot knows the upcasts of at least this many states. A decision has up to two.
+	foldsRemembered = 2000
 	// The comparison of two states gives up at a longer path of fields.
 	statePathBytesMax     = 4096
 	decideAttemptsDefault = 10

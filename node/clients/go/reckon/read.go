@@ -66,6 +66,9 @@ type reading struct {
 	stream *string
 	filter *reckonv1.Filter
 	yield  loopBody
+	// Only a decision needs the revisions of upcasts.
+	revisions   *readRevisions
+	revisionsOf []string
 
 	// header is that of the first call, because all calls must reflect the same state.
 	header    *readMessage
@@ -145,7 +148,7 @@ func (r *reading) start(ctx context.Context, c *Client) (func() (readMessage, er
 	}
 	call, err := c.streams.Read(ctx, &reckonv1.ReadRequest{
 		StreamId: *r.stream, Direction: direction, StartFrom: r.From.message, Limit: limit, Upcast: r.Upcast,
-		Consistency: r.Consistency.message,
+		Consistency: r.Consistency.message, RevisionsOf: r.revisionsOf,
 	})
 	return func() (readMessage, error) {
 		message, err := call.Recv()
@@ -182,6 +185,9 @@ func (r *reading) receive(ctx context.Context, call openCall[readMessage]) error
 			return err
 		}
 		batch := message.batch
+		if r.revisions != nil {
+			r.revisions.report(batch)
+		}
 		if !r.yield.reportBatch(batch, r.OnDoubt) {
 			return nil
 		}

@@ -3,11 +3,7 @@ package reckon
 import (
 	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
-	"log/slog"
 	"reflect"
-	"strings"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
 )
@@ -21,7 +17,7 @@ func (s Snapshot) Decode(target any) error { return decode(s.Data, target, "snap
 
 // SaveSnapshotOptions are the options of [Client.SaveSnapshot].
 type SaveSnapshotOptions struct {
-	// SchemaVersion numbers the form of the state. Default: 1.
+	// SchemaVersion is the version of the fold. Default: 1.
 	SchemaVersion uint32
 	// Keep deletes all snapshots of the stream except this number with the highest versions. 0: none is deleted.
 	Keep uint32
@@ -34,17 +30,19 @@ type LoadSnapshotOptions struct {
 }
 
 // SaveSnapshot saves the state that includes the events up to a version. It is encoded like [NewEvent.Data].
-// If the JSON does not restore the state, [Decide] ignores the snapshot for a state of the same type.
+// If the JSON does not restore the state, [Decide] ignores the snapshot.
 func (c *Client) SaveSnapshot(
 	ctx context.Context, stream string, version uint64, state any, options *SaveSnapshotOptions,
 ) error {
-	request, change, err := c.encodeState(state, reflect.ValueOf(state), comparison{skipsOmitted: true})
+	request, change, err := c.encodeState(state, reflect.ValueOf(state))
 	if err != nil {
 		return err
 	}
+	record := snapshotRecord{Revisions: c.recent.find(stream, version), Change: change}
 	if change != "" {
-		request.Metadata, _ = json.Marshal(snapshotLoss{nameState(reflect.TypeOf(state)), change})
+		record.Type = c.nameLostType(state)
 	}
+	request.Metadata = record.encode()
 	return c.sendSnapshot(ctx, stream, version, request, orDefault(options))
 }
 
@@ -55,20 +53,9 @@ func (c *Client) LoadSnapshot(ctx context.Context, stream string, options *LoadS
 	return Snapshot{response.GetSnapshot()}, err
 }
 
-// snapshotLoss is the metadata of a snapshot that does not restore a state of the type from which it was saved.
-type snapshotLoss struct {
-	Type   string `json:"reckon.go.type"`
-	Change string `json:"reckon.go.change"`
-}
-
-// snapshotOrigin is the metadata of an automatic snapshot.
-type snapshotOrigin struct {
-	Upcast bool `json:"reckon.upcast"`
-}
-
 // encodeState also returns how typed, which holds the state, differs after a round trip.
 func (c *Client) encodeState(
-	state any, typed reflect.Value, how comparison,
+	state any, typed reflect.Value,
 ) (_ *reckonv1.SaveSnapshotRequest, change string, _ error) {
 	data, contentType, err := c.encoder.encode("state", state, "a snapshot")
 	if err != nil {
@@ -83,7 +70,24 @@ func (c *Client) encodeState(
 	if (Snapshot{&reckonv1.Snapshot{Data: data}}).Decode(restored.Interface()) != nil {
 		return request, "the state cannot be decoded from its JSON", nil
 	}
-	return request, how.findChange("state", typed, restored.Elem()), nil
+	return request, findChange(typed, restored.Elem()), nil
+}
+
+// nameLostType names the type of a state that is not restored. In an untyped slice or map, it prefers an item that its
+// own type does not restore either.
+func (c *Client) nameLostType(state any) string {
+	value := reflect.Indirect(reflect.ValueOf(state))
+	name := nameState(reflect.TypeOf(state))
+	if isUntyped(name) && (value.Kind() == reflect.Slice || value.Kind() == reflect.Map) {
+		for _, item := range value.Seq2() {
+			if _, change, _ := c.encodeState(item.Interface(), reflect.ValueOf(item.Interface())); change != "" {
+				if inner := c.nameLostType(item.Interface()); !isUntyped(inner) {
+					return inner
+				}
+			}
+		}
+	}
+	return name
 }
 
 func (c *Client) sendSnapshot(
@@ -94,50 +98,6 @@ func (c *Client) sendSnapshot(
 	_, err := Call(ctx, c, c.snapshots.Save, request)
 	return err
 }
-
-// restore replaces state by the latest snapshot, and returns the number of versions that this includes.
-func (d Decider[State]) restore(ctx context.Context, c *Client, stream string, state *State) (uint64, error) {
-	if d.SnapshotSchemaVersion == 0 && d.SnapshotEvery == 0 {
-		return 0, nil
-	}
-	snapshot, err := c.LoadSnapshot(ctx, stream, &LoadSnapshotOptions{SchemaVersion: max(d.SnapshotSchemaVersion, 1)})
-	if errors.Is(err, ErrSnapshotNotFound) || isAbsent(err) {
-		return 0, nil
-	} else if err != nil || isBlank(snapshot.GetData()) {
-		return 0, err
-	}
-	origin := snapshotOrigin{d.Upcast}
-	if json.Unmarshal(snapshot.Metadata, &origin) == nil && origin.Upcast != d.Upcast {
-		warnThrottled("a snapshot is ignored", slog.String("stream", stream), "error", "it was folded with another value of Upcast")
-		return 0, nil
-	}
-	var loss snapshotLoss
-	if json.Unmarshal(snapshot.Metadata, &loss) == nil && loss.Type == nameState(reflect.TypeFor[State]()) {
-		warnThrottled("a snapshot is ignored", slog.String("stream", stream), "error", loss.Change)
-		return 0, nil
-	}
-	// Decoding would merge the snapshot with the initial state.
-	*state = *new(State)
-	return snapshot.Version + 1, snapshot.Decode(state)
-}
-
-// save only logs a failure, because the decision does not need the snapshot.
-func (d Decider[State]) save(ctx context.Context, c *Client, stream string, version uint64, state State) {
-	request, change, err := c.encodeState(state, reflect.ValueOf(&state).Elem(), comparison{})
-	if change != "" {
-		err = errors.New(change)
-	} else if request.GetContentType() != "" {
-		err = errors.New("the state is not JSON")
-	} else if err == nil && !isBlank(request.Data) {
-		request.Metadata, _ = json.Marshal(snapshotOrigin{d.Upcast})
-		err = c.sendSnapshot(ctx, stream, version, request, SaveSnapshotOptions{d.SnapshotSchemaVersion, snapshotsKept})
-	}
-	if err != nil && ctx.Err() == nil {
-		warnThrottled("a snapshot is not saved", slog.String("stream", stream), "error", err)
-	}
-}
-
-func nameState(state reflect.Type) string { return strings.TrimLeft(state.String(), "*") }
 
 // isBlank reports whether a snapshot replaces no events, as in the store.
 func isBlank(data []byte) bool {

@@ -1033,7 +1033,10 @@ type ReadRequest struct {
 	UntilUs *uint64 `protobuf:"varint,7,opt,name=until_us,json=untilUs,proto3,oneof" json:"until_us,omitempty"`
 	// Converts each event to the current schema version of its type, by the upcasts that are registered when the read
 	// begins. An event whose upcast fails is returned as it is stored, with `upcast_error`.
-	Upcast        bool `protobuf:"varint,8,opt,name=upcast,proto3" json:"upcast,omitempty"`
+	Upcast bool `protobuf:"varint,8,opt,name=upcast,proto3" json:"upcast,omitempty"`
+	// Needs `upcast`. The first batch also has the `upcast_revisions` of these event types, even if it has no events.
+	// `$all` names one revision for all types. At most 10,000.
+	RevisionsOf   []string `protobuf:"bytes,9,rep,name=revisions_of,json=revisionsOf,proto3" json:"revisions_of,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1122,6 +1125,13 @@ func (x *ReadRequest) GetUpcast() bool {
 		return x.Upcast
 	}
 	return false
+}
+
+func (x *ReadRequest) GetRevisionsOf() []string {
+	if x != nil {
+		return x.RevisionsOf
+	}
+	return nil
 }
 
 type ReadResponse struct {
@@ -1295,6 +1305,8 @@ type EventBatch struct {
 	Doubt bool `protobuf:"varint,23,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	// With `overtaken`, in a call for several streams: the position of one of the missing events.
 	RemovedPosition *uint64 `protobuf:"varint,24,opt,name=removed_position,json=removedPosition,proto3,oneof" json:"removed_position,omitempty"`
+	// Only in `Read` with `upcast`: one for each type of the events. Nodes before version 0.2.5 send none.
+	UpcastRevisions []*UpcastRevision `protobuf:"bytes,25,rep,name=upcast_revisions,json=upcastRevisions,proto3" json:"upcast_revisions,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
 }
@@ -1371,6 +1383,68 @@ func (x *EventBatch) GetRemovedPosition() uint64 {
 	return 0
 }
 
+func (x *EventBatch) GetUpcastRevisions() []*UpcastRevision {
+	if x != nil {
+		return x.UpcastRevisions
+	}
+	return nil
+}
+
+// Identifies the upcasts that a read applies to an event type. A state that was folded from such events stays valid
+// while the revision is the same.
+type UpcastRevision struct {
+	state     protoimpl.MessageState `protogen:"open.v1"`
+	EventType string                 `protobuf:"bytes,1,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
+	// Depends only on the current version and the steps. Empty: the type has no version above 1.
+	Revision      string `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpcastRevision) Reset() {
+	*x = UpcastRevision{}
+	mi := &file_reckon_v1_streams_proto_msgTypes[15]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpcastRevision) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpcastRevision) ProtoMessage() {}
+
+func (x *UpcastRevision) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_streams_proto_msgTypes[15]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpcastRevision.ProtoReflect.Descriptor instead.
+func (*UpcastRevision) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{15}
+}
+
+func (x *UpcastRevision) GetEventType() string {
+	if x != nil {
+		return x.EventType
+	}
+	return ""
+}
+
+func (x *UpcastRevision) GetRevision() string {
+	if x != nil {
+		return x.Revision
+	}
+	return ""
+}
+
 type ReadAllRequest struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	Direction Direction              `protobuf:"varint,1,opt,name=direction,proto3,enum=reckon.v1.Direction" json:"direction,omitempty"`
@@ -1393,7 +1467,7 @@ type ReadAllRequest struct {
 
 func (x *ReadAllRequest) Reset() {
 	*x = ReadAllRequest{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[15]
+	mi := &file_reckon_v1_streams_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1405,7 +1479,7 @@ func (x *ReadAllRequest) String() string {
 func (*ReadAllRequest) ProtoMessage() {}
 
 func (x *ReadAllRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[15]
+	mi := &file_reckon_v1_streams_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1418,7 +1492,7 @@ func (x *ReadAllRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAllRequest.ProtoReflect.Descriptor instead.
 func (*ReadAllRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{15}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *ReadAllRequest) GetDirection() Direction {
@@ -1497,7 +1571,7 @@ type ReadAllResponse struct {
 
 func (x *ReadAllResponse) Reset() {
 	*x = ReadAllResponse{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[16]
+	mi := &file_reckon_v1_streams_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1509,7 +1583,7 @@ func (x *ReadAllResponse) String() string {
 func (*ReadAllResponse) ProtoMessage() {}
 
 func (x *ReadAllResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[16]
+	mi := &file_reckon_v1_streams_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1522,7 +1596,7 @@ func (x *ReadAllResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAllResponse.ProtoReflect.Descriptor instead.
 func (*ReadAllResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{16}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReadAllResponse) GetMessage() isReadAllResponse_Message {
@@ -1578,7 +1652,7 @@ type ReadAllHeader struct {
 
 func (x *ReadAllHeader) Reset() {
 	*x = ReadAllHeader{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[17]
+	mi := &file_reckon_v1_streams_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1590,7 +1664,7 @@ func (x *ReadAllHeader) String() string {
 func (*ReadAllHeader) ProtoMessage() {}
 
 func (x *ReadAllHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[17]
+	mi := &file_reckon_v1_streams_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1603,7 +1677,7 @@ func (x *ReadAllHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadAllHeader.ProtoReflect.Descriptor instead.
 func (*ReadAllHeader) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{17}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *ReadAllHeader) GetRemoved() *RemovedEvents {
@@ -1637,7 +1711,7 @@ type CountRequest struct {
 
 func (x *CountRequest) Reset() {
 	*x = CountRequest{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[18]
+	mi := &file_reckon_v1_streams_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1649,7 +1723,7 @@ func (x *CountRequest) String() string {
 func (*CountRequest) ProtoMessage() {}
 
 func (x *CountRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[18]
+	mi := &file_reckon_v1_streams_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1662,7 +1736,7 @@ func (x *CountRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountRequest.ProtoReflect.Descriptor instead.
 func (*CountRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{18}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *CountRequest) GetFromPosition() uint64 {
@@ -1735,7 +1809,7 @@ type CountResponse struct {
 
 func (x *CountResponse) Reset() {
 	*x = CountResponse{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[19]
+	mi := &file_reckon_v1_streams_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1747,7 +1821,7 @@ func (x *CountResponse) String() string {
 func (*CountResponse) ProtoMessage() {}
 
 func (x *CountResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[19]
+	mi := &file_reckon_v1_streams_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1760,7 +1834,7 @@ func (x *CountResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CountResponse.ProtoReflect.Descriptor instead.
 func (*CountResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{19}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *CountResponse) GetEvents() uint64 {
@@ -1821,7 +1895,7 @@ type AnyRequest struct {
 
 func (x *AnyRequest) Reset() {
 	*x = AnyRequest{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[20]
+	mi := &file_reckon_v1_streams_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1833,7 +1907,7 @@ func (x *AnyRequest) String() string {
 func (*AnyRequest) ProtoMessage() {}
 
 func (x *AnyRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[20]
+	mi := &file_reckon_v1_streams_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1846,7 +1920,7 @@ func (x *AnyRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnyRequest.ProtoReflect.Descriptor instead.
 func (*AnyRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{20}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *AnyRequest) GetFromPosition() uint64 {
@@ -1919,7 +1993,7 @@ type AnyResponse struct {
 
 func (x *AnyResponse) Reset() {
 	*x = AnyResponse{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[21]
+	mi := &file_reckon_v1_streams_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1931,7 +2005,7 @@ func (x *AnyResponse) String() string {
 func (*AnyResponse) ProtoMessage() {}
 
 func (x *AnyResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[21]
+	mi := &file_reckon_v1_streams_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1944,7 +2018,7 @@ func (x *AnyResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AnyResponse.ProtoReflect.Descriptor instead.
 func (*AnyResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{21}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *AnyResponse) GetAny() bool {
@@ -2005,7 +2079,7 @@ type CheckExpressionRequest struct {
 
 func (x *CheckExpressionRequest) Reset() {
 	*x = CheckExpressionRequest{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[22]
+	mi := &file_reckon_v1_streams_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2017,7 +2091,7 @@ func (x *CheckExpressionRequest) String() string {
 func (*CheckExpressionRequest) ProtoMessage() {}
 
 func (x *CheckExpressionRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[22]
+	mi := &file_reckon_v1_streams_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2030,7 +2104,7 @@ func (x *CheckExpressionRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckExpressionRequest.ProtoReflect.Descriptor instead.
 func (*CheckExpressionRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{22}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *CheckExpressionRequest) GetExpression() string {
@@ -2055,7 +2129,7 @@ type CheckExpressionResponse struct {
 
 func (x *CheckExpressionResponse) Reset() {
 	*x = CheckExpressionResponse{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[23]
+	mi := &file_reckon_v1_streams_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2067,7 +2141,7 @@ func (x *CheckExpressionResponse) String() string {
 func (*CheckExpressionResponse) ProtoMessage() {}
 
 func (x *CheckExpressionResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[23]
+	mi := &file_reckon_v1_streams_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2080,7 +2154,7 @@ func (x *CheckExpressionResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckExpressionResponse.ProtoReflect.Descriptor instead.
 func (*CheckExpressionResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{23}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{24}
 }
 
 func (x *CheckExpressionResponse) GetType() string {
@@ -2114,7 +2188,7 @@ type GetStreamRequest struct {
 
 func (x *GetStreamRequest) Reset() {
 	*x = GetStreamRequest{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[24]
+	mi := &file_reckon_v1_streams_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2126,7 +2200,7 @@ func (x *GetStreamRequest) String() string {
 func (*GetStreamRequest) ProtoMessage() {}
 
 func (x *GetStreamRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[24]
+	mi := &file_reckon_v1_streams_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2139,7 +2213,7 @@ func (x *GetStreamRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStreamRequest.ProtoReflect.Descriptor instead.
 func (*GetStreamRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{24}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *GetStreamRequest) GetStreamId() string {
@@ -2169,7 +2243,7 @@ type GetStreamResponse struct {
 
 func (x *GetStreamResponse) Reset() {
 	*x = GetStreamResponse{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[25]
+	mi := &file_reckon_v1_streams_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2181,7 +2255,7 @@ func (x *GetStreamResponse) String() string {
 func (*GetStreamResponse) ProtoMessage() {}
 
 func (x *GetStreamResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[25]
+	mi := &file_reckon_v1_streams_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2194,7 +2268,7 @@ func (x *GetStreamResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetStreamResponse.ProtoReflect.Descriptor instead.
 func (*GetStreamResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{25}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{26}
 }
 
 func (x *GetStreamResponse) GetStream() *StreamInfo {
@@ -2229,7 +2303,7 @@ type ArchivedRange struct {
 
 func (x *ArchivedRange) Reset() {
 	*x = ArchivedRange{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[26]
+	mi := &file_reckon_v1_streams_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2241,7 +2315,7 @@ func (x *ArchivedRange) String() string {
 func (*ArchivedRange) ProtoMessage() {}
 
 func (x *ArchivedRange) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[26]
+	mi := &file_reckon_v1_streams_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2254,7 +2328,7 @@ func (x *ArchivedRange) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ArchivedRange.ProtoReflect.Descriptor instead.
 func (*ArchivedRange) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{26}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *ArchivedRange) GetFirstVersion() uint64 {
@@ -2297,7 +2371,7 @@ type StreamInfo struct {
 
 func (x *StreamInfo) Reset() {
 	*x = StreamInfo{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[27]
+	mi := &file_reckon_v1_streams_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2309,7 +2383,7 @@ func (x *StreamInfo) String() string {
 func (*StreamInfo) ProtoMessage() {}
 
 func (x *StreamInfo) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[27]
+	mi := &file_reckon_v1_streams_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2322,7 +2396,7 @@ func (x *StreamInfo) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StreamInfo.ProtoReflect.Descriptor instead.
 func (*StreamInfo) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{27}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *StreamInfo) GetStreamId() string {
@@ -2412,7 +2486,7 @@ type ListStreamsRequest struct {
 
 func (x *ListStreamsRequest) Reset() {
 	*x = ListStreamsRequest{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[28]
+	mi := &file_reckon_v1_streams_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2424,7 +2498,7 @@ func (x *ListStreamsRequest) String() string {
 func (*ListStreamsRequest) ProtoMessage() {}
 
 func (x *ListStreamsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[28]
+	mi := &file_reckon_v1_streams_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2437,7 +2511,7 @@ func (x *ListStreamsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStreamsRequest.ProtoReflect.Descriptor instead.
 func (*ListStreamsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{28}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *ListStreamsRequest) GetPageSize() uint32 {
@@ -2515,7 +2589,7 @@ type ListStreamsResponse struct {
 
 func (x *ListStreamsResponse) Reset() {
 	*x = ListStreamsResponse{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[29]
+	mi := &file_reckon_v1_streams_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2527,7 +2601,7 @@ func (x *ListStreamsResponse) String() string {
 func (*ListStreamsResponse) ProtoMessage() {}
 
 func (x *ListStreamsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[29]
+	mi := &file_reckon_v1_streams_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2540,7 +2614,7 @@ func (x *ListStreamsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListStreamsResponse.ProtoReflect.Descriptor instead.
 func (*ListStreamsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{29}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *ListStreamsResponse) GetStreams() []*StreamInfo {
@@ -2569,7 +2643,7 @@ type VersionAtRequest struct {
 
 func (x *VersionAtRequest) Reset() {
 	*x = VersionAtRequest{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[30]
+	mi := &file_reckon_v1_streams_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2581,7 +2655,7 @@ func (x *VersionAtRequest) String() string {
 func (*VersionAtRequest) ProtoMessage() {}
 
 func (x *VersionAtRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[30]
+	mi := &file_reckon_v1_streams_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2594,7 +2668,7 @@ func (x *VersionAtRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionAtRequest.ProtoReflect.Descriptor instead.
 func (*VersionAtRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{30}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *VersionAtRequest) GetStreamId() string {
@@ -2630,7 +2704,7 @@ type VersionAtResponse struct {
 
 func (x *VersionAtResponse) Reset() {
 	*x = VersionAtResponse{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[31]
+	mi := &file_reckon_v1_streams_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2642,7 +2716,7 @@ func (x *VersionAtResponse) String() string {
 func (*VersionAtResponse) ProtoMessage() {}
 
 func (x *VersionAtResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[31]
+	mi := &file_reckon_v1_streams_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2655,7 +2729,7 @@ func (x *VersionAtResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use VersionAtResponse.ProtoReflect.Descriptor instead.
 func (*VersionAtResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{31}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *VersionAtResponse) GetRemoved() *RemovedEvents {
@@ -2683,7 +2757,7 @@ type HasEventsRequest struct {
 
 func (x *HasEventsRequest) Reset() {
 	*x = HasEventsRequest{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[32]
+	mi := &file_reckon_v1_streams_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2695,7 +2769,7 @@ func (x *HasEventsRequest) String() string {
 func (*HasEventsRequest) ProtoMessage() {}
 
 func (x *HasEventsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[32]
+	mi := &file_reckon_v1_streams_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2708,7 +2782,7 @@ func (x *HasEventsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HasEventsRequest.ProtoReflect.Descriptor instead.
 func (*HasEventsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{32}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *HasEventsRequest) GetConsistency() *Consistency {
@@ -2735,7 +2809,7 @@ type HasEventsResponse struct {
 
 func (x *HasEventsResponse) Reset() {
 	*x = HasEventsResponse{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[33]
+	mi := &file_reckon_v1_streams_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2747,7 +2821,7 @@ func (x *HasEventsResponse) String() string {
 func (*HasEventsResponse) ProtoMessage() {}
 
 func (x *HasEventsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[33]
+	mi := &file_reckon_v1_streams_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2760,7 +2834,7 @@ func (x *HasEventsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HasEventsResponse.ProtoReflect.Descriptor instead.
 func (*HasEventsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{33}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *HasEventsResponse) GetHasEvents() bool {
@@ -2780,7 +2854,7 @@ type GetEventRequest struct {
 
 func (x *GetEventRequest) Reset() {
 	*x = GetEventRequest{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[34]
+	mi := &file_reckon_v1_streams_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2792,7 +2866,7 @@ func (x *GetEventRequest) String() string {
 func (*GetEventRequest) ProtoMessage() {}
 
 func (x *GetEventRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[34]
+	mi := &file_reckon_v1_streams_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2805,7 +2879,7 @@ func (x *GetEventRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetEventRequest.ProtoReflect.Descriptor instead.
 func (*GetEventRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{34}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *GetEventRequest) GetEventId() string {
@@ -2831,7 +2905,7 @@ type GetEventResponse struct {
 
 func (x *GetEventResponse) Reset() {
 	*x = GetEventResponse{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[35]
+	mi := &file_reckon_v1_streams_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2843,7 +2917,7 @@ func (x *GetEventResponse) String() string {
 func (*GetEventResponse) ProtoMessage() {}
 
 func (x *GetEventResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[35]
+	mi := &file_reckon_v1_streams_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2856,7 +2930,7 @@ func (x *GetEventResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetEventResponse.ProtoReflect.Descriptor instead.
 func (*GetEventResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{35}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *GetEventResponse) GetEvent() *Event {
@@ -2877,7 +2951,7 @@ type DeleteRequest struct {
 
 func (x *DeleteRequest) Reset() {
 	*x = DeleteRequest{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[36]
+	mi := &file_reckon_v1_streams_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2889,7 +2963,7 @@ func (x *DeleteRequest) String() string {
 func (*DeleteRequest) ProtoMessage() {}
 
 func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[36]
+	mi := &file_reckon_v1_streams_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2902,7 +2976,7 @@ func (x *DeleteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteRequest.ProtoReflect.Descriptor instead.
 func (*DeleteRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{36}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *DeleteRequest) GetStreamId() string {
@@ -2933,7 +3007,7 @@ type DeleteResponse struct {
 
 func (x *DeleteResponse) Reset() {
 	*x = DeleteResponse{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[37]
+	mi := &file_reckon_v1_streams_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2945,7 +3019,7 @@ func (x *DeleteResponse) String() string {
 func (*DeleteResponse) ProtoMessage() {}
 
 func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[37]
+	mi := &file_reckon_v1_streams_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2958,7 +3032,7 @@ func (x *DeleteResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteResponse.ProtoReflect.Descriptor instead.
 func (*DeleteResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{37}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *DeleteResponse) GetLastVersion() int64 {
@@ -2993,7 +3067,7 @@ type TombstoneRequest struct {
 
 func (x *TombstoneRequest) Reset() {
 	*x = TombstoneRequest{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[38]
+	mi := &file_reckon_v1_streams_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3005,7 +3079,7 @@ func (x *TombstoneRequest) String() string {
 func (*TombstoneRequest) ProtoMessage() {}
 
 func (x *TombstoneRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[38]
+	mi := &file_reckon_v1_streams_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3018,7 +3092,7 @@ func (x *TombstoneRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneRequest.ProtoReflect.Descriptor instead.
 func (*TombstoneRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{38}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{39}
 }
 
 func (x *TombstoneRequest) GetStreamId() string {
@@ -3047,7 +3121,7 @@ type TombstoneResponse struct {
 
 func (x *TombstoneResponse) Reset() {
 	*x = TombstoneResponse{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[39]
+	mi := &file_reckon_v1_streams_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3059,7 +3133,7 @@ func (x *TombstoneResponse) String() string {
 func (*TombstoneResponse) ProtoMessage() {}
 
 func (x *TombstoneResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[39]
+	mi := &file_reckon_v1_streams_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3072,7 +3146,7 @@ func (x *TombstoneResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TombstoneResponse.ProtoReflect.Descriptor instead.
 func (*TombstoneResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{39}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *TombstoneResponse) GetLastVersion() int64 {
@@ -3102,7 +3176,7 @@ type TruncateRequest struct {
 
 func (x *TruncateRequest) Reset() {
 	*x = TruncateRequest{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[40]
+	mi := &file_reckon_v1_streams_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3114,7 +3188,7 @@ func (x *TruncateRequest) String() string {
 func (*TruncateRequest) ProtoMessage() {}
 
 func (x *TruncateRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[40]
+	mi := &file_reckon_v1_streams_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3127,7 +3201,7 @@ func (x *TruncateRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TruncateRequest.ProtoReflect.Descriptor instead.
 func (*TruncateRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{40}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *TruncateRequest) GetStreamId() string {
@@ -3165,7 +3239,7 @@ type TruncateResponse struct {
 
 func (x *TruncateResponse) Reset() {
 	*x = TruncateResponse{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[41]
+	mi := &file_reckon_v1_streams_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3177,7 +3251,7 @@ func (x *TruncateResponse) String() string {
 func (*TruncateResponse) ProtoMessage() {}
 
 func (x *TruncateResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[41]
+	mi := &file_reckon_v1_streams_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3190,7 +3264,7 @@ func (x *TruncateResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TruncateResponse.ProtoReflect.Descriptor instead.
 func (*TruncateResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{41}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *TruncateResponse) GetFirstVersion() uint64 {
@@ -3229,7 +3303,7 @@ type WatchRequest struct {
 
 func (x *WatchRequest) Reset() {
 	*x = WatchRequest{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[42]
+	mi := &file_reckon_v1_streams_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3241,7 +3315,7 @@ func (x *WatchRequest) String() string {
 func (*WatchRequest) ProtoMessage() {}
 
 func (x *WatchRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[42]
+	mi := &file_reckon_v1_streams_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3254,7 +3328,7 @@ func (x *WatchRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchRequest.ProtoReflect.Descriptor instead.
 func (*WatchRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{42}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *WatchRequest) GetFeatures() []Feature {
@@ -3299,7 +3373,7 @@ type WatchResponse struct {
 
 func (x *WatchResponse) Reset() {
 	*x = WatchResponse{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[43]
+	mi := &file_reckon_v1_streams_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3311,7 +3385,7 @@ func (x *WatchResponse) String() string {
 func (*WatchResponse) ProtoMessage() {}
 
 func (x *WatchResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[43]
+	mi := &file_reckon_v1_streams_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3324,7 +3398,7 @@ func (x *WatchResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchResponse.ProtoReflect.Descriptor instead.
 func (*WatchResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{43}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{44}
 }
 
 func (x *WatchResponse) GetMessage() isWatchResponse_Message {
@@ -3395,7 +3469,7 @@ type WatchHeader struct {
 
 func (x *WatchHeader) Reset() {
 	*x = WatchHeader{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[44]
+	mi := &file_reckon_v1_streams_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3407,7 +3481,7 @@ func (x *WatchHeader) String() string {
 func (*WatchHeader) ProtoMessage() {}
 
 func (x *WatchHeader) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[44]
+	mi := &file_reckon_v1_streams_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3420,7 +3494,7 @@ func (x *WatchHeader) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use WatchHeader.ProtoReflect.Descriptor instead.
 func (*WatchHeader) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{44}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *WatchHeader) GetFromPosition() uint64 {
@@ -3444,7 +3518,7 @@ type CaughtUp struct {
 
 func (x *CaughtUp) Reset() {
 	*x = CaughtUp{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[45]
+	mi := &file_reckon_v1_streams_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3456,7 +3530,7 @@ func (x *CaughtUp) String() string {
 func (*CaughtUp) ProtoMessage() {}
 
 func (x *CaughtUp) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[45]
+	mi := &file_reckon_v1_streams_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3469,7 +3543,7 @@ func (x *CaughtUp) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CaughtUp.ProtoReflect.Descriptor instead.
 func (*CaughtUp) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{45}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *CaughtUp) GetNextPosition() uint64 {
@@ -3513,7 +3587,7 @@ type Notice struct {
 
 func (x *Notice) Reset() {
 	*x = Notice{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[46]
+	mi := &file_reckon_v1_streams_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3525,7 +3599,7 @@ func (x *Notice) String() string {
 func (*Notice) ProtoMessage() {}
 
 func (x *Notice) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[46]
+	mi := &file_reckon_v1_streams_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3538,7 +3612,7 @@ func (x *Notice) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Notice.ProtoReflect.Descriptor instead.
 func (*Notice) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{46}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *Notice) GetPosition() uint64 {
@@ -3622,7 +3696,7 @@ type ChangedLink struct {
 
 func (x *ChangedLink) Reset() {
 	*x = ChangedLink{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[47]
+	mi := &file_reckon_v1_streams_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3634,7 +3708,7 @@ func (x *ChangedLink) String() string {
 func (*ChangedLink) ProtoMessage() {}
 
 func (x *ChangedLink) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[47]
+	mi := &file_reckon_v1_streams_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3647,7 +3721,7 @@ func (x *ChangedLink) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangedLink.ProtoReflect.Descriptor instead.
 func (*ChangedLink) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{47}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *ChangedLink) GetDefinition() *LinkDefinition {
@@ -3676,7 +3750,7 @@ type ChangedSnapshots struct {
 
 func (x *ChangedSnapshots) Reset() {
 	*x = ChangedSnapshots{}
-	mi := &file_reckon_v1_streams_proto_msgTypes[48]
+	mi := &file_reckon_v1_streams_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3688,7 +3762,7 @@ func (x *ChangedSnapshots) String() string {
 func (*ChangedSnapshots) ProtoMessage() {}
 
 func (x *ChangedSnapshots) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_streams_proto_msgTypes[48]
+	mi := &file_reckon_v1_streams_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3701,7 +3775,7 @@ func (x *ChangedSnapshots) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ChangedSnapshots.ProtoReflect.Descriptor instead.
 func (*ChangedSnapshots) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{48}
+	return file_reckon_v1_streams_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ChangedSnapshots) GetStreamId() string {
@@ -3772,7 +3846,7 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\x05start\x18\x02 \x01(\bH\x00R\x05start\x12\x12\n" +
 	"\x03end\x18\x03 \x01(\bH\x00R\x03end\x12\x19\n" +
 	"\atime_us\x18\x04 \x01(\x04H\x00R\x06timeUsB\x06\n" +
-	"\x04kind\"\xcf\x02\n" +
+	"\x04kind\"\xf2\x02\n" +
 	"\vReadRequest\x12\x1b\n" +
 	"\tstream_id\x18\x01 \x01(\tR\bstreamId\x122\n" +
 	"\tdirection\x18\x02 \x01(\x0e2\x14.reckon.v1.DirectionR\tdirection\x12-\n" +
@@ -3782,7 +3856,8 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\vconsistency\x18\x05 \x01(\v2\x16.reckon.v1.ConsistencyR\vconsistency\x12\x1e\n" +
 	"\bsince_us\x18\x06 \x01(\x04H\x00R\asinceUs\x88\x01\x01\x12\x1e\n" +
 	"\buntil_us\x18\a \x01(\x04H\x01R\auntilUs\x88\x01\x01\x12\x16\n" +
-	"\x06upcast\x18\b \x01(\bR\x06upcastB\v\n" +
+	"\x06upcast\x18\b \x01(\bR\x06upcast\x12!\n" +
+	"\frevisions_of\x18\t \x03(\tR\vrevisionsOfB\v\n" +
 	"\t_since_usB\v\n" +
 	"\t_until_us\"{\n" +
 	"\fReadResponse\x12/\n" +
@@ -3794,7 +3869,7 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\rfirst_version\x18\x01 \x01(\x03R\ffirstVersion\x12!\n" +
 	"\flast_version\x18\x02 \x01(\x03R\vlastVersion\x122\n" +
 	"\aremoved\x18\x04 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\x12#\n" +
-	"\rnext_position\x18\x03 \x01(\x04R\fnextPosition\"\xa9\x02\n" +
+	"\rnext_position\x18\x03 \x01(\x04R\fnextPosition\"\xef\x02\n" +
 	"\n" +
 	"EventBatch\x12(\n" +
 	"\x06events\x18\x01 \x03(\v2\x10.reckon.v1.EventR\x06events\x12B\n" +
@@ -3803,9 +3878,14 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\vcontinue_at\x18\x16 \x01(\x04H\x00R\n" +
 	"continueAt\x88\x01\x01\x12\x14\n" +
 	"\x05doubt\x18\x17 \x01(\bR\x05doubt\x12.\n" +
-	"\x10removed_position\x18\x18 \x01(\x04H\x01R\x0fremovedPosition\x88\x01\x01B\x0e\n" +
+	"\x10removed_position\x18\x18 \x01(\x04H\x01R\x0fremovedPosition\x88\x01\x01\x12D\n" +
+	"\x10upcast_revisions\x18\x19 \x03(\v2\x19.reckon.v1.UpcastRevisionR\x0fupcastRevisionsB\x0e\n" +
 	"\f_continue_atB\x13\n" +
-	"\x11_removed_position\"\x87\x03\n" +
+	"\x11_removed_position\"K\n" +
+	"\x0eUpcastRevision\x12\x1d\n" +
+	"\n" +
+	"event_type\x18\x01 \x01(\tR\teventType\x12\x1a\n" +
+	"\brevision\x18\x02 \x01(\tR\brevision\"\x87\x03\n" +
 	"\x0eReadAllRequest\x122\n" +
 	"\tdirection\x18\x01 \x01(\x0e2\x14.reckon.v1.DirectionR\tdirection\x12-\n" +
 	"\n" +
@@ -4044,7 +4124,7 @@ func file_reckon_v1_streams_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_streams_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_reckon_v1_streams_proto_msgTypes = make([]protoimpl.MessageInfo, 49)
+var file_reckon_v1_streams_proto_msgTypes = make([]protoimpl.MessageInfo, 50)
 var file_reckon_v1_streams_proto_goTypes = []any{
 	(Direction)(0),                  // 0: reckon.v1.Direction
 	(Feature)(0),                    // 1: reckon.v1.Feature
@@ -4064,152 +4144,154 @@ var file_reckon_v1_streams_proto_goTypes = []any{
 	(*ReadResponse)(nil),            // 15: reckon.v1.ReadResponse
 	(*ReadHeader)(nil),              // 16: reckon.v1.ReadHeader
 	(*EventBatch)(nil),              // 17: reckon.v1.EventBatch
-	(*ReadAllRequest)(nil),          // 18: reckon.v1.ReadAllRequest
-	(*ReadAllResponse)(nil),         // 19: reckon.v1.ReadAllResponse
-	(*ReadAllHeader)(nil),           // 20: reckon.v1.ReadAllHeader
-	(*CountRequest)(nil),            // 21: reckon.v1.CountRequest
-	(*CountResponse)(nil),           // 22: reckon.v1.CountResponse
-	(*AnyRequest)(nil),              // 23: reckon.v1.AnyRequest
-	(*AnyResponse)(nil),             // 24: reckon.v1.AnyResponse
-	(*CheckExpressionRequest)(nil),  // 25: reckon.v1.CheckExpressionRequest
-	(*CheckExpressionResponse)(nil), // 26: reckon.v1.CheckExpressionResponse
-	(*GetStreamRequest)(nil),        // 27: reckon.v1.GetStreamRequest
-	(*GetStreamResponse)(nil),       // 28: reckon.v1.GetStreamResponse
-	(*ArchivedRange)(nil),           // 29: reckon.v1.ArchivedRange
-	(*StreamInfo)(nil),              // 30: reckon.v1.StreamInfo
-	(*ListStreamsRequest)(nil),      // 31: reckon.v1.ListStreamsRequest
-	(*ListStreamsResponse)(nil),     // 32: reckon.v1.ListStreamsResponse
-	(*VersionAtRequest)(nil),        // 33: reckon.v1.VersionAtRequest
-	(*VersionAtResponse)(nil),       // 34: reckon.v1.VersionAtResponse
-	(*HasEventsRequest)(nil),        // 35: reckon.v1.HasEventsRequest
-	(*HasEventsResponse)(nil),       // 36: reckon.v1.HasEventsResponse
-	(*GetEventRequest)(nil),         // 37: reckon.v1.GetEventRequest
-	(*GetEventResponse)(nil),        // 38: reckon.v1.GetEventResponse
-	(*DeleteRequest)(nil),           // 39: reckon.v1.DeleteRequest
-	(*DeleteResponse)(nil),          // 40: reckon.v1.DeleteResponse
-	(*TombstoneRequest)(nil),        // 41: reckon.v1.TombstoneRequest
-	(*TombstoneResponse)(nil),       // 42: reckon.v1.TombstoneResponse
-	(*TruncateRequest)(nil),         // 43: reckon.v1.TruncateRequest
-	(*TruncateResponse)(nil),        // 44: reckon.v1.TruncateResponse
-	(*WatchRequest)(nil),            // 45: reckon.v1.WatchRequest
-	(*WatchResponse)(nil),           // 46: reckon.v1.WatchResponse
-	(*WatchHeader)(nil),             // 47: reckon.v1.WatchHeader
-	(*CaughtUp)(nil),                // 48: reckon.v1.CaughtUp
-	(*Notice)(nil),                  // 49: reckon.v1.Notice
-	(*ChangedLink)(nil),             // 50: reckon.v1.ChangedLink
-	(*ChangedSnapshots)(nil),        // 51: reckon.v1.ChangedSnapshots
-	(*Query)(nil),                   // 52: reckon.v1.Query
-	(*NewEvent)(nil),                // 53: reckon.v1.NewEvent
-	(*RemovedEvents)(nil),           // 54: reckon.v1.RemovedEvents
-	(*Event)(nil),                   // 55: reckon.v1.Event
-	(*FilterFailures)(nil),          // 56: reckon.v1.FilterFailures
-	(*Filter)(nil),                  // 57: reckon.v1.Filter
-	(*SubscriptionDefinition)(nil),  // 58: reckon.v1.SubscriptionDefinition
-	(*Schema)(nil),                  // 59: reckon.v1.Schema
-	(*LinkDefinition)(nil),          // 60: reckon.v1.LinkDefinition
-	(*EraseRequest)(nil),            // 61: reckon.v1.EraseRequest
-	(*EraseResponse)(nil),           // 62: reckon.v1.EraseResponse
+	(*UpcastRevision)(nil),          // 18: reckon.v1.UpcastRevision
+	(*ReadAllRequest)(nil),          // 19: reckon.v1.ReadAllRequest
+	(*ReadAllResponse)(nil),         // 20: reckon.v1.ReadAllResponse
+	(*ReadAllHeader)(nil),           // 21: reckon.v1.ReadAllHeader
+	(*CountRequest)(nil),            // 22: reckon.v1.CountRequest
+	(*CountResponse)(nil),           // 23: reckon.v1.CountResponse
+	(*AnyRequest)(nil),              // 24: reckon.v1.AnyRequest
+	(*AnyResponse)(nil),             // 25: reckon.v1.AnyResponse
+	(*CheckExpressionRequest)(nil),  // 26: reckon.v1.CheckExpressionRequest
+	(*CheckExpressionResponse)(nil), // 27: reckon.v1.CheckExpressionResponse
+	(*GetStreamRequest)(nil),        // 28: reckon.v1.GetStreamRequest
+	(*GetStreamResponse)(nil),       // 29: reckon.v1.GetStreamResponse
+	(*ArchivedRange)(nil),           // 30: reckon.v1.ArchivedRange
+	(*StreamInfo)(nil),              // 31: reckon.v1.StreamInfo
+	(*ListStreamsRequest)(nil),      // 32: reckon.v1.ListStreamsRequest
+	(*ListStreamsResponse)(nil),     // 33: reckon.v1.ListStreamsResponse
+	(*VersionAtRequest)(nil),        // 34: reckon.v1.VersionAtRequest
+	(*VersionAtResponse)(nil),       // 35: reckon.v1.VersionAtResponse
+	(*HasEventsRequest)(nil),        // 36: reckon.v1.HasEventsRequest
+	(*HasEventsResponse)(nil),       // 37: reckon.v1.HasEventsResponse
+	(*GetEventRequest)(nil),         // 38: reckon.v1.GetEventRequest
+	(*GetEventResponse)(nil),        // 39: reckon.v1.GetEventResponse
+	(*DeleteRequest)(nil),           // 40: reckon.v1.DeleteRequest
+	(*DeleteResponse)(nil),          // 41: reckon.v1.DeleteResponse
+	(*TombstoneRequest)(nil),        // 42: reckon.v1.TombstoneRequest
+	(*TombstoneResponse)(nil),       // 43: reckon.v1.TombstoneResponse
+	(*TruncateRequest)(nil),         // 44: reckon.v1.TruncateRequest
+	(*TruncateResponse)(nil),        // 45: reckon.v1.TruncateResponse
+	(*WatchRequest)(nil),            // 46: reckon.v1.WatchRequest
+	(*WatchResponse)(nil),           // 47: reckon.v1.WatchResponse
+	(*WatchHeader)(nil),             // 48: reckon.v1.WatchHeader
+	(*CaughtUp)(nil),                // 49: reckon.v1.CaughtUp
+	(*Notice)(nil),                  // 50: reckon.v1.Notice
+	(*ChangedLink)(nil),             // 51: reckon.v1.ChangedLink
+	(*ChangedSnapshots)(nil),        // 52: reckon.v1.ChangedSnapshots
+	(*Query)(nil),                   // 53: reckon.v1.Query
+	(*NewEvent)(nil),                // 54: reckon.v1.NewEvent
+	(*RemovedEvents)(nil),           // 55: reckon.v1.RemovedEvents
+	(*Event)(nil),                   // 56: reckon.v1.Event
+	(*FilterFailures)(nil),          // 57: reckon.v1.FilterFailures
+	(*Filter)(nil),                  // 58: reckon.v1.Filter
+	(*SubscriptionDefinition)(nil),  // 59: reckon.v1.SubscriptionDefinition
+	(*Schema)(nil),                  // 60: reckon.v1.Schema
+	(*LinkDefinition)(nil),          // 61: reckon.v1.LinkDefinition
+	(*EraseRequest)(nil),            // 62: reckon.v1.EraseRequest
+	(*EraseResponse)(nil),           // 63: reckon.v1.EraseResponse
 }
 var file_reckon_v1_streams_proto_depIdxs = []int32{
 	8,  // 0: reckon.v1.AppendRequest.appends:type_name -> reckon.v1.StreamAppend
 	4,  // 1: reckon.v1.AppendRequest.condition:type_name -> reckon.v1.AppendCondition
-	52, // 2: reckon.v1.AppendCondition.query:type_name -> reckon.v1.Query
+	53, // 2: reckon.v1.AppendCondition.query:type_name -> reckon.v1.Query
 	3,  // 3: reckon.v1.AppendBatchRequest.append:type_name -> reckon.v1.AppendRequest
 	10, // 4: reckon.v1.AppendBatchResponse.appended:type_name -> reckon.v1.AppendResponse
 	7,  // 5: reckon.v1.AppendBatchResponse.failed:type_name -> reckon.v1.Failure
 	9,  // 6: reckon.v1.StreamAppend.expectation:type_name -> reckon.v1.Expectation
-	53, // 7: reckon.v1.StreamAppend.events:type_name -> reckon.v1.NewEvent
+	54, // 7: reckon.v1.StreamAppend.events:type_name -> reckon.v1.NewEvent
 	11, // 8: reckon.v1.AppendResponse.streams:type_name -> reckon.v1.StreamAppended
 	0,  // 9: reckon.v1.ReadRequest.direction:type_name -> reckon.v1.Direction
 	13, // 10: reckon.v1.ReadRequest.start_from:type_name -> reckon.v1.ReadFrom
 	12, // 11: reckon.v1.ReadRequest.consistency:type_name -> reckon.v1.Consistency
 	16, // 12: reckon.v1.ReadResponse.header:type_name -> reckon.v1.ReadHeader
 	17, // 13: reckon.v1.ReadResponse.events:type_name -> reckon.v1.EventBatch
-	54, // 14: reckon.v1.ReadHeader.removed:type_name -> reckon.v1.RemovedEvents
-	55, // 15: reckon.v1.EventBatch.events:type_name -> reckon.v1.Event
-	56, // 16: reckon.v1.EventBatch.filter_failures:type_name -> reckon.v1.FilterFailures
-	0,  // 17: reckon.v1.ReadAllRequest.direction:type_name -> reckon.v1.Direction
-	13, // 18: reckon.v1.ReadAllRequest.start_from:type_name -> reckon.v1.ReadFrom
-	12, // 19: reckon.v1.ReadAllRequest.consistency:type_name -> reckon.v1.Consistency
-	57, // 20: reckon.v1.ReadAllRequest.filter:type_name -> reckon.v1.Filter
-	20, // 21: reckon.v1.ReadAllResponse.header:type_name -> reckon.v1.ReadAllHeader
-	17, // 22: reckon.v1.ReadAllResponse.events:type_name -> reckon.v1.EventBatch
-	54, // 23: reckon.v1.ReadAllHeader.removed:type_name -> reckon.v1.RemovedEvents
-	57, // 24: reckon.v1.CountRequest.filter:type_name -> reckon.v1.Filter
-	12, // 25: reckon.v1.CountRequest.consistency:type_name -> reckon.v1.Consistency
-	54, // 26: reckon.v1.CountResponse.removed:type_name -> reckon.v1.RemovedEvents
-	56, // 27: reckon.v1.CountResponse.filter_failures:type_name -> reckon.v1.FilterFailures
-	57, // 28: reckon.v1.AnyRequest.filter:type_name -> reckon.v1.Filter
-	12, // 29: reckon.v1.AnyRequest.consistency:type_name -> reckon.v1.Consistency
-	54, // 30: reckon.v1.AnyResponse.removed:type_name -> reckon.v1.RemovedEvents
-	56, // 31: reckon.v1.AnyResponse.filter_failures:type_name -> reckon.v1.FilterFailures
-	12, // 32: reckon.v1.GetStreamRequest.consistency:type_name -> reckon.v1.Consistency
-	30, // 33: reckon.v1.GetStreamResponse.stream:type_name -> reckon.v1.StreamInfo
-	29, // 34: reckon.v1.GetStreamResponse.archived:type_name -> reckon.v1.ArchivedRange
-	12, // 35: reckon.v1.ListStreamsRequest.consistency:type_name -> reckon.v1.Consistency
-	30, // 36: reckon.v1.ListStreamsResponse.streams:type_name -> reckon.v1.StreamInfo
-	12, // 37: reckon.v1.VersionAtRequest.consistency:type_name -> reckon.v1.Consistency
-	54, // 38: reckon.v1.VersionAtResponse.removed:type_name -> reckon.v1.RemovedEvents
-	12, // 39: reckon.v1.HasEventsRequest.consistency:type_name -> reckon.v1.Consistency
-	12, // 40: reckon.v1.GetEventRequest.consistency:type_name -> reckon.v1.Consistency
-	55, // 41: reckon.v1.GetEventResponse.event:type_name -> reckon.v1.Event
-	9,  // 42: reckon.v1.DeleteRequest.expectation:type_name -> reckon.v1.Expectation
-	9,  // 43: reckon.v1.TombstoneRequest.expectation:type_name -> reckon.v1.Expectation
-	9,  // 44: reckon.v1.TruncateRequest.expectation:type_name -> reckon.v1.Expectation
-	1,  // 45: reckon.v1.WatchRequest.features:type_name -> reckon.v1.Feature
-	12, // 46: reckon.v1.WatchRequest.consistency:type_name -> reckon.v1.Consistency
-	47, // 47: reckon.v1.WatchResponse.header:type_name -> reckon.v1.WatchHeader
-	49, // 48: reckon.v1.WatchResponse.notice:type_name -> reckon.v1.Notice
-	48, // 49: reckon.v1.WatchResponse.caught_up:type_name -> reckon.v1.CaughtUp
-	56, // 50: reckon.v1.CaughtUp.filter_failures:type_name -> reckon.v1.FilterFailures
-	1,  // 51: reckon.v1.Notice.feature:type_name -> reckon.v1.Feature
-	2,  // 52: reckon.v1.Notice.change:type_name -> reckon.v1.Change
-	30, // 53: reckon.v1.Notice.stream:type_name -> reckon.v1.StreamInfo
-	58, // 54: reckon.v1.Notice.subscription:type_name -> reckon.v1.SubscriptionDefinition
-	51, // 55: reckon.v1.Notice.snapshots:type_name -> reckon.v1.ChangedSnapshots
-	30, // 56: reckon.v1.Notice.scavenged:type_name -> reckon.v1.StreamInfo
-	50, // 57: reckon.v1.Notice.link:type_name -> reckon.v1.ChangedLink
-	59, // 58: reckon.v1.Notice.schema:type_name -> reckon.v1.Schema
-	60, // 59: reckon.v1.ChangedLink.definition:type_name -> reckon.v1.LinkDefinition
-	3,  // 60: reckon.v1.Streams.Append:input_type -> reckon.v1.AppendRequest
-	5,  // 61: reckon.v1.Streams.AppendBatch:input_type -> reckon.v1.AppendBatchRequest
-	14, // 62: reckon.v1.Streams.Read:input_type -> reckon.v1.ReadRequest
-	18, // 63: reckon.v1.Streams.ReadAll:input_type -> reckon.v1.ReadAllRequest
-	21, // 64: reckon.v1.Streams.Count:input_type -> reckon.v1.CountRequest
-	23, // 65: reckon.v1.Streams.Any:input_type -> reckon.v1.AnyRequest
-	25, // 66: reckon.v1.Streams.CheckExpression:input_type -> reckon.v1.CheckExpressionRequest
-	27, // 67: reckon.v1.Streams.GetStream:input_type -> reckon.v1.GetStreamRequest
-	31, // 68: reckon.v1.Streams.ListStreams:input_type -> reckon.v1.ListStreamsRequest
-	33, // 69: reckon.v1.Streams.VersionAt:input_type -> reckon.v1.VersionAtRequest
-	35, // 70: reckon.v1.Streams.HasEvents:input_type -> reckon.v1.HasEventsRequest
-	37, // 71: reckon.v1.Streams.GetEvent:input_type -> reckon.v1.GetEventRequest
-	39, // 72: reckon.v1.Streams.Delete:input_type -> reckon.v1.DeleteRequest
-	41, // 73: reckon.v1.Streams.Tombstone:input_type -> reckon.v1.TombstoneRequest
-	43, // 74: reckon.v1.Streams.Truncate:input_type -> reckon.v1.TruncateRequest
-	61, // 75: reckon.v1.Streams.Erase:input_type -> reckon.v1.EraseRequest
-	45, // 76: reckon.v1.Streams.Watch:input_type -> reckon.v1.WatchRequest
-	10, // 77: reckon.v1.Streams.Append:output_type -> reckon.v1.AppendResponse
-	6,  // 78: reckon.v1.Streams.AppendBatch:output_type -> reckon.v1.AppendBatchResponse
-	15, // 79: reckon.v1.Streams.Read:output_type -> reckon.v1.ReadResponse
-	19, // 80: reckon.v1.Streams.ReadAll:output_type -> reckon.v1.ReadAllResponse
-	22, // 81: reckon.v1.Streams.Count:output_type -> reckon.v1.CountResponse
-	24, // 82: reckon.v1.Streams.Any:output_type -> reckon.v1.AnyResponse
-	26, // 83: reckon.v1.Streams.CheckExpression:output_type -> reckon.v1.CheckExpressionResponse
-	28, // 84: reckon.v1.Streams.GetStream:output_type -> reckon.v1.GetStreamResponse
-	32, // 85: reckon.v1.Streams.ListStreams:output_type -> reckon.v1.ListStreamsResponse
-	34, // 86: reckon.v1.Streams.VersionAt:output_type -> reckon.v1.VersionAtResponse
-	36, // 87: reckon.v1.Streams.HasEvents:output_type -> reckon.v1.HasEventsResponse
-	38, // 88: reckon.v1.Streams.GetEvent:output_type -> reckon.v1.GetEventResponse
-	40, // 89: reckon.v1.Streams.Delete:output_type -> reckon.v1.DeleteResponse
-	42, // 90: reckon.v1.Streams.Tombstone:output_type -> reckon.v1.TombstoneResponse
-	44, // 91: reckon.v1.Streams.Truncate:output_type -> reckon.v1.TruncateResponse
-	62, // 92: reckon.v1.Streams.Erase:output_type -> reckon.v1.EraseResponse
-	46, // 93: reckon.v1.Streams.Watch:output_type -> reckon.v1.WatchResponse
-	77, // [77:94] is the sub-list for method output_type
-	60, // [60:77] is the sub-list for method input_type
-	60, // [60:60] is the sub-list for extension type_name
-	60, // [60:60] is the sub-list for extension extendee
-	0,  // [0:60] is the sub-list for field type_name
+	55, // 14: reckon.v1.ReadHeader.removed:type_name -> reckon.v1.RemovedEvents
+	56, // 15: reckon.v1.EventBatch.events:type_name -> reckon.v1.Event
+	57, // 16: reckon.v1.EventBatch.filter_failures:type_name -> reckon.v1.FilterFailures
+	18, // 17: reckon.v1.EventBatch.upcast_revisions:type_name -> reckon.v1.UpcastRevision
+	0,  // 18: reckon.v1.ReadAllRequest.direction:type_name -> reckon.v1.Direction
+	13, // 19: reckon.v1.ReadAllRequest.start_from:type_name -> reckon.v1.ReadFrom
+	12, // 20: reckon.v1.ReadAllRequest.consistency:type_name -> reckon.v1.Consistency
+	58, // 21: reckon.v1.ReadAllRequest.filter:type_name -> reckon.v1.Filter
+	21, // 22: reckon.v1.ReadAllResponse.header:type_name -> reckon.v1.ReadAllHeader
+	17, // 23: reckon.v1.ReadAllResponse.events:type_name -> reckon.v1.EventBatch
+	55, // 24: reckon.v1.ReadAllHeader.removed:type_name -> reckon.v1.RemovedEvents
+	58, // 25: reckon.v1.CountRequest.filter:type_name -> reckon.v1.Filter
+	12, // 26: reckon.v1.CountRequest.consistency:type_name -> reckon.v1.Consistency
+	55, // 27: reckon.v1.CountResponse.removed:type_name -> reckon.v1.RemovedEvents
+	57, // 28: reckon.v1.CountResponse.filter_failures:type_name -> reckon.v1.FilterFailures
+	58, // 29: reckon.v1.AnyRequest.filter:type_name -> reckon.v1.Filter
+	12, // 30: reckon.v1.AnyRequest.consistency:type_name -> reckon.v1.Consistency
+	55, // 31: reckon.v1.AnyResponse.removed:type_name -> reckon.v1.RemovedEvents
+	57, // 32: reckon.v1.AnyResponse.filter_failures:type_name -> reckon.v1.FilterFailures
+	12, // 33: reckon.v1.GetStreamRequest.consistency:type_name -> reckon.v1.Consistency
+	31, // 34: reckon.v1.GetStreamResponse.stream:type_name -> reckon.v1.StreamInfo
+	30, // 35: reckon.v1.GetStreamResponse.archived:type_name -> reckon.v1.ArchivedRange
+	12, // 36: reckon.v1.ListStreamsRequest.consistency:type_name -> reckon.v1.Consistency
+	31, // 37: reckon.v1.ListStreamsResponse.streams:type_name -> reckon.v1.StreamInfo
+	12, // 38: reckon.v1.VersionAtRequest.consistency:type_name -> reckon.v1.Consistency
+	55, // 39: reckon.v1.VersionAtResponse.removed:type_name -> reckon.v1.RemovedEvents
+	12, // 40: reckon.v1.HasEventsRequest.consistency:type_name -> reckon.v1.Consistency
+	12, // 41: reckon.v1.GetEventRequest.consistency:type_name -> reckon.v1.Consistency
+	56, // 42: reckon.v1.GetEventResponse.event:type_name -> reckon.v1.Event
+	9,  // 43: reckon.v1.DeleteRequest.expectation:type_name -> reckon.v1.Expectation
+	9,  // 44: reckon.v1.TombstoneRequest.expectation:type_name -> reckon.v1.Expectation
+	9,  // 45: reckon.v1.TruncateRequest.expectation:type_name -> reckon.v1.Expectation
+	1,  // 46: reckon.v1.WatchRequest.features:type_name -> reckon.v1.Feature
+	12, // 47: reckon.v1.WatchRequest.consistency:type_name -> reckon.v1.Consistency
+	48, // 48: reckon.v1.WatchResponse.header:type_name -> reckon.v1.WatchHeader
+	50, // 49: reckon.v1.WatchResponse.notice:type_name -> reckon.v1.Notice
+	49, // 50: reckon.v1.WatchResponse.caught_up:type_name -> reckon.v1.CaughtUp
+	57, // 51: reckon.v1.CaughtUp.filter_failures:type_name -> reckon.v1.FilterFailures
+	1,  // 52: reckon.v1.Notice.feature:type_name -> reckon.v1.Feature
+	2,  // 53: reckon.v1.Notice.change:type_name -> reckon.v1.Change
+	31, // 54: reckon.v1.Notice.stream:type_name -> reckon.v1.StreamInfo
+	59, // 55: reckon.v1.Notice.subscription:type_name -> reckon.v1.SubscriptionDefinition
+	52, // 56: reckon.v1.Notice.snapshots:type_name -> reckon.v1.ChangedSnapshots
+	31, // 57: reckon.v1.Notice.scavenged:type_name -> reckon.v1.StreamInfo
+	51, // 58: reckon.v1.Notice.link:type_name -> reckon.v1.ChangedLink
+	60, // 59: reckon.v1.Notice.schema:type_name -> reckon.v1.Schema
+	61, // 60: reckon.v1.ChangedLink.definition:type_name -> reckon.v1.LinkDefinition
+	3,  // 61: reckon.v1.Streams.Append:input_type -> reckon.v1.AppendRequest
+	5,  // 62: reckon.v1.Streams.AppendBatch:input_type -> reckon.v1.AppendBatchRequest
+	14, // 63: reckon.v1.Streams.Read:input_type -> reckon.v1.ReadRequest
+	19, // 64: reckon.v1.Streams.ReadAll:input_type -> reckon.v1.ReadAllRequest
+	22, // 65: reckon.v1.Streams.Count:input_type -> reckon.v1.CountRequest
+	24, // 66: reckon.v1.Streams.Any:input_type -> reckon.v1.AnyRequest
+	26, // 67: reckon.v1.Streams.CheckExpression:input_type -> reckon.v1.CheckExpressionRequest
+	28, // 68: reckon.v1.Streams.GetStream:input_type -> reckon.v1.GetStreamRequest
+	32, // 69: reckon.v1.Streams.ListStreams:input_type -> reckon.v1.ListStreamsRequest
+	34, // 70: reckon.v1.Streams.VersionAt:input_type -> reckon.v1.VersionAtRequest
+	36, // 71: reckon.v1.Streams.HasEvents:input_type -> reckon.v1.HasEventsRequest
+	38, // 72: reckon.v1.Streams.GetEvent:input_type -> reckon.v1.GetEventRequest
+	40, // 73: reckon.v1.Streams.Delete:input_type -> reckon.v1.DeleteRequest
+	42, // 74: reckon.v1.Streams.Tombstone:input_type -> reckon.v1.TombstoneRequest
+	44, // 75: reckon.v1.Streams.Truncate:input_type -> reckon.v1.TruncateRequest
+	62, // 76: reckon.v1.Streams.Erase:input_type -> reckon.v1.EraseRequest
+	46, // 77: reckon.v1.Streams.Watch:input_type -> reckon.v1.WatchRequest
+	10, // 78: reckon.v1.Streams.Append:output_type -> reckon.v1.AppendResponse
+	6,  // 79: reckon.v1.Streams.AppendBatch:output_type -> reckon.v1.AppendBatchResponse
+	15, // 80: reckon.v1.Streams.Read:output_type -> reckon.v1.ReadResponse
+	20, // 81: reckon.v1.Streams.ReadAll:output_type -> reckon.v1.ReadAllResponse
+	23, // 82: reckon.v1.Streams.Count:output_type -> reckon.v1.CountResponse
+	25, // 83: reckon.v1.Streams.Any:output_type -> reckon.v1.AnyResponse
+	27, // 84: reckon.v1.Streams.CheckExpression:output_type -> reckon.v1.CheckExpressionResponse
+	29, // 85: reckon.v1.Streams.GetStream:output_type -> reckon.v1.GetStreamResponse
+	33, // 86: reckon.v1.Streams.ListStreams:output_type -> reckon.v1.ListStreamsResponse
+	35, // 87: reckon.v1.Streams.VersionAt:output_type -> reckon.v1.VersionAtResponse
+	37, // 88: reckon.v1.Streams.HasEvents:output_type -> reckon.v1.HasEventsResponse
+	39, // 89: reckon.v1.Streams.GetEvent:output_type -> reckon.v1.GetEventResponse
+	41, // 90: reckon.v1.Streams.Delete:output_type -> reckon.v1.DeleteResponse
+	43, // 91: reckon.v1.Streams.Tombstone:output_type -> reckon.v1.TombstoneResponse
+	45, // 92: reckon.v1.Streams.Truncate:output_type -> reckon.v1.TruncateResponse
+	63, // 93: reckon.v1.Streams.Erase:output_type -> reckon.v1.EraseResponse
+	47, // 94: reckon.v1.Streams.Watch:output_type -> reckon.v1.WatchResponse
+	78, // [78:95] is the sub-list for method output_type
+	61, // [61:78] is the sub-list for method input_type
+	61, // [61:61] is the sub-list for extension type_name
+	61, // [61:61] is the sub-list for extension extendee
+	0,  // [0:61] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_streams_proto_init() }
@@ -4250,17 +4332,17 @@ func file_reckon_v1_streams_proto_init() {
 		(*ReadResponse_Events)(nil),
 	}
 	file_reckon_v1_streams_proto_msgTypes[14].OneofWrappers = []any{}
-	file_reckon_v1_streams_proto_msgTypes[15].OneofWrappers = []any{}
-	file_reckon_v1_streams_proto_msgTypes[16].OneofWrappers = []any{
+	file_reckon_v1_streams_proto_msgTypes[16].OneofWrappers = []any{}
+	file_reckon_v1_streams_proto_msgTypes[17].OneofWrappers = []any{
 		(*ReadAllResponse_Header)(nil),
 		(*ReadAllResponse_Events)(nil),
 	}
-	file_reckon_v1_streams_proto_msgTypes[18].OneofWrappers = []any{}
 	file_reckon_v1_streams_proto_msgTypes[19].OneofWrappers = []any{}
 	file_reckon_v1_streams_proto_msgTypes[20].OneofWrappers = []any{}
 	file_reckon_v1_streams_proto_msgTypes[21].OneofWrappers = []any{}
-	file_reckon_v1_streams_proto_msgTypes[42].OneofWrappers = []any{}
-	file_reckon_v1_streams_proto_msgTypes[43].OneofWrappers = []any{
+	file_reckon_v1_streams_proto_msgTypes[22].OneofWrappers = []any{}
+	file_reckon_v1_streams_proto_msgTypes[43].OneofWrappers = []any{}
+	file_reckon_v1_streams_proto_msgTypes[44].OneofWrappers = []any{
 		(*WatchResponse_Header)(nil),
 		(*WatchResponse_Notice)(nil),
 		(*WatchResponse_CaughtUp)(nil),
@@ -4271,7 +4353,7 @@ func file_reckon_v1_streams_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_streams_proto_rawDesc), len(file_reckon_v1_streams_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   49,
+			NumMessages:   50,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -13,11 +13,12 @@ from opentelemetry.instrumentation.grpc import GrpcAioInstrumentorClient, GrpcIn
 from opentelemetry.sdk.trace import TracerProvider
 from samples import BLANK_STATES, CONVERSIONS, HANDLERS, VALUES, encode
 from scenario import Awaiting, spawn
+from snapshot_property import KINDS, check_history, delete_schema, register_schema
 
 import reckon
 from reckon._core.consumer import NotAwaitedError
 from reckon.testing import make_event, start_node
-from reckon.v1 import keys_pb2, schemas_pb2, subscriptions_pb2
+from reckon.v1 import keys_pb2, schemas_pb2, snapshots_pb2, subscriptions_pb2
 
 SHARED = json.loads((Path(__file__).parents[2] / "service-cases.json").read_bytes())
 ERROR_TYPES = {"HISTORY_CHANGED": reckon.HistoryChangedError, "EVENTS_MISSING": reckon.IncompleteError}
@@ -72,6 +73,12 @@ def test_named_false_differs_from_a_tuned_setting(client):
 def test_model_with_private_values_is_no_snapshot(client):
     with pytest.raises(reckon.InvalidArgumentError, match="differs from its JSON"):
         client.save_snapshot("s", 0, [VALUES["hidden"]])
+
+
+@pytest.mark.parametrize("kind", range(len(KINDS)))
+def test_snapshots_never_change_a_generated_decision(client, kind):
+    seed = kind + len(KINDS) * isinstance(client, Awaiting)
+    assert check_history(client, seed) > 0 or kind >= 3
 
 
 def name_warning(text):
@@ -170,12 +177,32 @@ class Steps:
 
     def decide(self, value, every=None, restore=reckon.Snapshot.json, **options):
         state, folded = [VALUES[value]], []
-        options |= {"from_snapshot": restore, "snapshot_every": every and int(every), "allow_removed": True}
+        options = {"from_snapshot": restore, "snapshot_every": every and int(every), "allow_removed": True} | options
         decision = self.client.decide(self.name, [], lambda _, it: folded.append(it) or state, lambda _: [], **options)
         assert decision.state == state
         return len(folded)
 
-    def upcast(self, value, every):
+    def schema(self, version, value=None):
+        register_schema(self.client, str(self.name), int(version), value)
+
+    def other_schema(self):
+        register_schema(self.client, f"{self.name}-other", 2, 1)
+
+    def delete_schema(self):
+        delete_schema(self.client, str(self.name))
+
+    def foreign_snapshot(self, value, metadata=""):
+        content = {"data": make_event("T", [VALUES[value]]).data, "metadata": metadata.encode()}
+        request = snapshots_pb2.SaveSnapshotRequest(stream_id=str(self.name), version=1, **content)
+        self.client.call(request, snapshots_pb2.SaveSnapshotResponse)
+
+    def strict(self, value, every=None):
+        try:
+            return self.decide(value, every, upcast=True, allow_removed=False)
+        except reckon.IncompleteError:
+            return "incomplete"
+
+    def upcast(self, value, every=None):
         return self.decide(value, every, upcast=True)
 
     def restore(self, value, every=None):

@@ -60,6 +60,7 @@ VALUES = {
     "nan": float("nan"),
     "cycle": [],
     "set": {1},
+    "shared": [{}] * 2,
     "tuple": (1, 2),
     "integer-keys": {1: 2},
     "hidden": Hidden(),

@@ -4,13 +4,14 @@ import { types } from "node:util";
 import { append, appendMany, type Appended, type AppendedMany, type Expect, type StreamAppend } from "./append.js";
 import { checkKeys, checkList, checkType, integer, invalid } from "./check.js";
 import type { Abortable, Connection } from "./connection.js";
+import { DecisionSnapshots, type Fold, type Folded, type FoldStart } from "./decision-snapshots.js";
 import { ConflictError, IncompleteHistoryError, NotFoundError } from "./errors.js";
 import type { EventBody, NewEvent, RecordedEvent } from "./event.js";
 import { DECIDE_ATTEMPTS_DEFAULT, DECIDE_ATTEMPTS_MAX } from "./limits.js";
 import { Reading } from "./read.js";
 import { backOff } from "./retry.js";
+import { ReadRevisions, RecentFolds } from "./revisions.js";
 import { nameLack, type Lack, type Query } from "./selection.js";
-import { DecisionSnapshots } from "./snapshot.js";
 
 /** The functions run again after each conflict, so they should have no side effects. */
 export interface Decider<S, E extends EventBody, Output> extends Abortable {
@@ -32,7 +33,10 @@ export interface Decider<S, E extends EventBody, Output> extends Abortable {
 }
 
 export interface StreamDecider<S, E extends EventBody = EventBody> extends Decider<S, E, NewEvent<NoInfer<E>>> {
-  /** Begins with the latest snapshot of a schema version, by default 1. `restore` converts its JSON or bytes. */
+  /**
+   * Begins with the latest snapshot. `restore` converts its JSON or bytes. `schemaVersion` is the version of the fold,
+   * by default 1: raise it when `initial` or `evolve` changes.
+   */
   snapshot?: boolean | { schemaVersion?: number; restore?: (saved: unknown) => S } | undefined;
   /** Saves a snapshot after folding this many events, if it restores the same state. Implies `snapshot: true`. */
   snapshotEvery?: number | undefined;
@@ -59,6 +63,7 @@ export interface StreamDecision<S> extends Decision<S, Appended> {
 
 const ALLOWANCES = ["allowRemoved", "allowErased", "allowIncomplete"] as const;
 type Allowance = (typeof ALLOWANCES)[number];
+type Allowances = Partial<Record<Allowance, boolean | undefined>>;
 const DECIDER_KEYS = ["initial", "evolve", "decide", "attempts", ...ALLOWANCES, "upcast", "signal"] as const;
 
 export async function decide<S, E extends EventBody>(
@@ -67,14 +72,24 @@ export async function decide<S, E extends EventBody>(
   decider: StreamDecider<S, E>,
 ): Promise<StreamDecision<S>> {
   checkKeys("decider", decider, [...DECIDER_KEYS, "snapshot", "snapshotEvery"]);
-  return untilNoConflict(
-    decider,
-    () => foldStream(connection, stream, decider),
-    (events, { stateVersion }) => {
-      const expect: Expect = stateVersion ?? "no-stream";
-      return append(connection, stream, events, { expect, signal: decider.signal });
-    },
-  );
+  const snapshots = chooseSnapshots(connection, stream, decider);
+  const recent = RecentFolds.of(connection);
+  const fold: Fold<S> = ({ start, whole = false }) =>
+    foldStream(connection, stream, decider, whole ? {} : decider, start);
+  const load = async (): Promise<Folded<S>> => {
+    const folded = await (snapshots?.fold(fold) ?? fold({}));
+    if (folded.read.hasChanged) return load();
+    recent.add("folded", stream, folded.stateVersion ?? -1n, folded.read.select(folded.eventTypes));
+    return folded;
+  };
+  const { state, stateVersion, appended } = await untilNoConflict(decider, load, async (events, folded) => {
+    const expect: Expect = folded.stateVersion ?? "no-stream";
+    const result = await append(connection, stream, events, { expect, signal: decider.signal });
+    const eventTypes = [...folded.eventTypes, ...events.map(({ type }) => type)];
+    recent.add("appended", stream, result.version, folded.read.select(eventTypes));
+    return result;
+  });
+  return { state, stateVersion, appended };
 }
 
 export async function decideByQuery<S, E extends EventBody>(
@@ -105,11 +120,11 @@ export async function decideByQuery<S, E extends EventBody>(
   return { state, appended, ...reports };
 }
 
-async function untilNoConflict<S, E extends EventBody, Output, Folded extends { state: S }, A>(
+async function untilNoConflict<S, E extends EventBody, Output, Loaded extends { state: S }, A>(
   decider: Decider<S, E, Output>,
-  fold: () => Promise<Folded>,
-  write: (output: readonly Output[], folded: Folded) => Promise<A>,
-): Promise<Folded & { appended: A | undefined }> {
+  fold: () => Promise<Loaded>,
+  write: (output: readonly Output[], folded: Loaded) => Promise<A>,
+): Promise<Loaded & { appended: A | undefined }> {
   for (const name of ["initial", "evolve", "decide"] as const) checkType(name, decider[name], "function");
   for (const name of ALLOWANCES) checkType(name, decider[name] ?? false, "boolean");
   const attempts = integer("attempts", decider.attempts ?? DECIDE_ATTEMPTS_DEFAULT, 1, DECIDE_ATTEMPTS_MAX);
@@ -130,42 +145,51 @@ async function foldStream<S, E extends EventBody>(
   connection: Connection,
   stream: string,
   decider: StreamDecider<S, E>,
-): Promise<Omit<StreamDecision<S>, "appended">> {
+  allowed: Allowances,
+  start: FoldStart<S> | undefined,
+): Promise<Folded<S>> {
   const { signal, upcast } = decider;
-  const snapshots = chooseSnapshots(connection, stream, decider);
-  const snapshot = await snapshots?.load();
-  const folded = { events: 0, isWhole: true };
-  const covered = snapshot?.version ?? -1n;
-  let state = snapshot ? snapshot.state : decider.initial();
+  const read = new ReadRevisions(upcast ?? false, start?.revisions);
+  const folded = { read, eventTypes: new Set(start?.revisions.keys()), events: 0, isWhole: true };
+  const covered = start?.version ?? -1n;
+  let state = start ? start.state : decider.initial();
   const onLack = (lack: Lack) => {
     // A deleted stream begins anew, as for the expectation "no-stream".
-    if (lack.kind === "removed" && lack.deleted) state = decider.initial();
-    else if (lack.kind !== "removed" || lack.firstVersion > covered + 1n) {
+    if (lack.kind === "removed" && lack.deleted) {
+      state = decider.initial();
+      start = undefined;
+      folded.eventTypes.clear();
+    } else if (lack.kind !== "removed" || lack.firstVersion > covered + 1n) {
       folded.isWhole = false;
       refuseIncomplete(
-        decider,
+        allowed,
         "allowRemoved",
         `${stream} lacks ${nameLack(lack)}, and no loaded snapshot includes them`,
       );
     }
   };
   // The read includes the snapshot's last event, so that it reports a deletion since the snapshot was loaded.
-  const reading = new Reading<E>(connection, { stream }, { from: snapshot?.version, signal, upcast, onLack });
+  const reading = new Reading<E>(
+    connection,
+    { stream, revisions: read },
+    { from: start?.version, signal, upcast, onLack },
+  );
   try {
     for await (const event of reading) {
       if (event.version <= covered) continue;
-      state = evolve(decider, state, event);
+      if (folded.events === 0) start?.check(read);
+      state = evolve(decider, state, event, allowed);
+      folded.eventTypes.add(event.type);
       folded.events++;
       folded.isWhole &&= !event.erased && !event.upcastError;
     }
-    // A snapshot of an incomplete history would hide the lack from later decisions.
-    if (folded.isWhole) await snapshots?.saveIfDue(state, reading.lastVersion, folded.events);
-    return { state, stateVersion: reading.lastVersion };
+    if (folded.events === 0) start?.check(read);
+    return { ...folded, state, stateVersion: reading.lastVersion };
   } catch (error) {
     const isAbsent =
       error instanceof NotFoundError && (error.reason === "STREAM_NOT_FOUND" || error.reason === "STREAM_DELETED");
     if (!isAbsent) throw error;
-    return { state: decider.initial(), stateVersion: undefined };
+    return { ...folded, state: decider.initial(), stateVersion: undefined };
   }
 }
 
@@ -184,21 +208,22 @@ function chooseSnapshots<S, E extends EventBody>(
   return new DecisionSnapshots(connection, stream, { schemaVersion, restore, every, upcast, signal });
 }
 
-function evolve<S, E extends EventBody>(decider: Decider<S, E, unknown>, state: S, event: RecordedEvent<E>): S {
+function evolve<S, E extends EventBody>(
+  decider: Decider<S, E, unknown>,
+  state: S,
+  event: RecordedEvent<E>,
+  allowed: Allowances = decider,
+): S {
   const { stream, version, erased, upcastError } = event;
-  if (erased) refuseIncomplete(decider, "allowErased", `${stream}@${version} is erased`);
+  if (erased) refuseIncomplete(allowed, "allowErased", `${stream}@${version} is erased`);
   else if (upcastError)
-    refuseIncomplete(decider, "allowIncomplete", `${stream}@${version} has no current schema version: ${upcastError}`);
+    refuseIncomplete(allowed, "allowIncomplete", `${stream}@${version} has no current schema version: ${upcastError}`);
   const next = decider.evolve(state, event);
   if (types.isPromise(next)) throw invalid("the result of evolve", next, "a state; evolve cannot be async");
   return next;
 }
 
-function refuseIncomplete(
-  allowed: Partial<Record<Allowance, boolean | undefined>>,
-  option: Allowance,
-  problem: string,
-): void {
+function refuseIncomplete(allowed: Allowances, option: Allowance, problem: string): void {
   if (!allowed[option] && !allowed.allowIncomplete)
     throw new IncompleteHistoryError(
       `cannot decide: ${problem}; set ${option}: true if the decision does not depend on these events`,

@@ -56,6 +56,11 @@ export const EXTEND_MS_DEFAULT = 600_000;
 export const BATCH_EVENTS_DEFAULT = 100;
 /** `snapshotEvery` keeps this many snapshots of a stream. */
 export const SNAPSHOTS_KEPT = 3;
+/** Half of the metadata of a snapshot. */
+export const REVISIONS_BYTES_MAX = 32 << 10;
+export const STATE_DIGEST_DIGITS = 16;
+/** `saveSnapshot` knows the upcasts of this many states. A decision has up to two. */
+export const FOLDS_REMEMBERED = 2000;
 /** An equal warning is repeated after this time, or after this many other ones. */
 export const WARNING_INTERVAL_MS = 60_000;
 export const WARNINGS_REMEMBERED = 1_000;

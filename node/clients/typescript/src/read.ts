@@ -4,6 +4,7 @@ import { InvalidArgumentError, ReckonError } from "./errors.js";
 import { decodeEvent, type EventBody, type RecordedEvent } from "./event.js";
 import * as v1 from "./gen/v1.js";
 import { backOff, open } from "./retry.js";
+import type { ReadRevisions } from "./revisions.js";
 import { encodeFilter, encodeFrom, lackReporter, type Filter, type From, type LackOptions } from "./selection.js";
 import { isTransient } from "./status.js";
 
@@ -19,7 +20,7 @@ export interface ReadOptions extends Abortable, LackOptions {
   consistency?: "linearizable" | "stale" | { atLeastPosition: bigint | number } | undefined;
 }
 
-type Source = { stream: string } | { filter: Filter };
+type Source = { stream: string; revisions?: ReadRevisions } | { filter: Filter };
 type Header = v1.ReadHeader | v1.ReadAllHeader;
 type ReadCall = Pick<Call<never, typeof v1.ReadResponseSchema | typeof v1.ReadAllResponseSchema>, "next" | "cancel">;
 
@@ -86,6 +87,7 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
     for await (const message of this.#messages()) {
       report(message, requested);
       if (!("events" in message)) continue;
+      if ("stream" in this.#source) this.#source.revisions?.report(message.upcastRevisions);
       for (const event of message.events) {
         const key = ofStream ? event.version : event.position;
         if (key >= this.#end) continue;
@@ -170,7 +172,12 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
       consistency: { kind: encodeConsistency(applied ? { atLeastPosition: applied - 1n } : consistency) },
     };
     return "stream" in this.#source
-      ? open(this.#connection, v1.Streams.method.read, { ...range, streamId: this.#source.stream }, options)
+      ? open(
+          this.#connection,
+          v1.Streams.method.read,
+          { ...range, streamId: this.#source.stream, revisionsOf: this.#source.revisions?.requested },
+          options,
+        )
       : open(
           this.#connection,
           v1.Streams.method.readAll,

@@ -1,76 +1,104 @@
-// Finds the parts of a state that a snapshot loses.
+// Describes all that a program can observe of a state. Two states are equal if their descriptions are.
 
+import { createHash, randomUUID } from "node:crypto";
 import { types } from "node:util";
-import { applyToJson, isInstance } from "./json.js";
+import { applyToJson, decodeData, isInstance } from "./json.js";
+import { STATE_DIGEST_DIGITS } from "./limits.js";
+import { readPrivateFields } from "./private-fields.js";
 
+/** One value, without those inside it. */
 interface Part {
   path: string;
+  depth: number;
   type: string;
-  value: unknown;
+  text: string;
+  /** Comparable only within one process. */
+  identity?: unknown;
 }
 
-const JSON_TYPES = ["null", "boolean", "number", "string", "array", "object"];
-
-/** Counts the values whose types JSON does not restore. */
-export function countTypes(state: unknown): Partial<Record<string, number>> {
-  const counts: Record<string, number> = {};
-  // The other fields of an instance with `toJSON` can be caches.
-  const listSaved: typeof listChildren = (value) =>
-    "toJSON" in value ? [["", applyToJson(value)]] : listChildren(value);
-  for (const { type } of walk(state, listSaved)) if (!JSON_TYPES.includes(type)) counts[type] = (counts[type] ?? 0) + 1;
-  return counts;
-}
-
-/** Describes the first difference. An undefined property equals an absent one. */
+/** Names the first difference. */
 export function findChange(state: unknown, restored: unknown): string | undefined {
-  const [before, after] = [[...walk(state)], [...walk(restored)]];
-  const differs = (one: Part, other?: Part) =>
-    one.path !== other?.path ||
-    one.type !== other.type ||
-    (one.value !== other.value && !Object.is(one.value, other.value));
-  const part = before.find((it, index) => differs(it, after[index])) ?? after[before.length];
+  const part = findChangedPart(describeState(state), describeState(restored));
   return part && `${part.path} (${part.type}) is not restored as it was`;
 }
 
-/** Omits the names of the application's classes, so that a renaming or a bundler keeps its snapshots. */
-function nameType(value: object): string {
-  if (types.isDate(value)) return "Date";
-  if (types.isMap(value)) return "Map";
-  if (types.isSet(value)) return "Set";
-  if (Array.isArray(value)) return value.constructor.name === "Array" ? "array" : "instance";
-  return isInstance(value) ? "instance" : "object";
+/** Identifies how a state differs from its JSON, as `type:hash`. Undefined: it does not differ. */
+export function digestState(state: unknown, data: Uint8Array): string | undefined {
+  const parts = describeState(state);
+  const plain = describeState(decodeData(data, ""));
+  if (!findChangedPart(parts, plain)) return undefined;
+  // An erasure leaves the digest, so a value of the data counts only by its place there.
+  const places = new Map(plain.map(({ text }, index) => [text, index]));
+  const lines = parts.map(({ depth, type, text }) => [depth, type, places.get(text) ?? text]);
+  const digits = createHash("sha256").update(JSON.stringify(lines)).digest("hex");
+  return `${parts[0]?.type ?? ""}:${digits.slice(0, STATE_DIGEST_DIGITS)}`;
 }
 
-function* walk(value: unknown, list = listChildren, path = "state", parents: object[] = []): Generator<Part, void> {
-  if (typeof value !== "object" || value === null) {
+function findChangedPart(before: Part[], after: Part[]): Part | undefined {
+  const differs = (one: Part, other?: Part) =>
+    one.depth !== other?.depth || one.type !== other.type || one.text !== other.text || one.identity !== other.identity;
+  return before.find((part, index) => differs(part, after[index])) ?? after[before.length];
+}
+
+function describeState(state: unknown): Part[] {
+  const parts: Part[] = [];
+  const indexes = new Map<object, number>();
+
+  function visit(value: unknown, path: string, depth: number): void {
+    const add = (type: string, text: string, identity?: unknown) => parts.push({ path, depth, type, text, identity });
     // Each instance has its own arrow functions.
-    yield { path, type: value === null ? "null" : typeof value, value: typeof value === "function" ? null : value };
-  } else if (!parents.includes(value)) {
-    const type = nameType(value);
-    yield { path, type, value: type === "instance" ? value.constructor : Reflect.getPrototypeOf(value) === null };
-    // JSON turns a getter into a constant.
-    if (type === "object")
-      for (const [key, property] of Object.entries(Object.getOwnPropertyDescriptors(value)))
-        if (!("value" in property)) yield { path: `${path}.${key}`, type: "getter", value: null };
-    // Only `toJSON` can show private fields. Without it, no two instances count as equal.
-    if (type === "instance" && !("toJSON" in value) && hasPrivateFields(value))
-      yield { path, type: "private field without toJSON", value: Symbol() };
-    const inner = [...parents, value];
-    for (const [step, child] of list(value)) yield* walk(child, list, path + step, inner);
+    if (typeof value === "function") add("function", "", Function.toString.call(value));
+    else if (typeof value !== "object" || !value)
+      add(typeof value, Object.is(value, -0) ? "-0" : String(value), typeof value === "symbol" ? value : undefined);
+    else if (indexes.has(value)) add("shared object", `part ${indexes.get(value) ?? 0}`);
+    else {
+      indexes.set(value, parts.length);
+      const type = nameType(value);
+      // These come from another realm under Jest.
+      const isBuiltIn = type === "Object" || type === "Array";
+      add(type, "", isBuiltIn ? undefined : Reflect.getPrototypeOf(value));
+      const hidden = isBuiltIn && !types.isProxy(value) ? [] : listHiddenContent(value);
+      if (!hidden) add(`${type} with content that cannot be read`, randomUUID());
+      for (const item of hidden ?? []) visit(item, `${path}[]`, depth + 1);
+      if (!ArrayBuffer.isView(value)) visitProperties(value, path, depth + 1);
+    }
   }
+
+  function visitProperties(owner: object, ownerPath: string, depth: number): void {
+    for (const key of Reflect.ownKeys(owner)) {
+      const property = Reflect.getOwnPropertyDescriptor(owner, key) ?? {};
+      const path = `${ownerPath}.${String(key)}`;
+      const type = `${property.enumerable ? "" : "hidden "}${"value" in property ? "property" : "getter"}`;
+      parts.push({ path, depth, type, text: String(key), identity: key });
+      visit(Reflect.get(owner, key), path, depth);
+    }
+  }
+
+  visit(state, "state", 0);
+  return parts;
 }
 
-function hasPrivateFields(value: object): boolean {
+function nameType(value: object): string {
   const prototype = Reflect.getPrototypeOf(value);
-  return prototype !== null && (String(prototype.constructor).includes("this.#") || hasPrivateFields(prototype));
+  if (!prototype) return "object without a prototype";
+  if (!Object.hasOwn(prototype, "constructor")) return "object with a prototype";
+  return isInstance(value) ? prototype.constructor.name : "Object";
 }
 
-function listChildren(value: object): (readonly [string, unknown])[] {
-  if (Array.isArray(value) || types.isMap(value) || types.isSet(value) || types.isTypedArray(value))
-    return Array.from(value as Iterable<unknown>, (item) => ["[]", item]);
-  return Reflect.ownKeys(value)
-    .map((key): [string, unknown] => [`.${String(key)}`, Reflect.get(value, key)])
-    .concat("toJSON" in value ? [[".toJSON()", applyToJson(value)]] : [])
-    .filter(([, child]) => child !== undefined)
-    .sort(([one], [other]) => (one < other ? -1 : 1));
+/** Returns what an object has beside its properties. Undefined: that cannot be read. */
+function listHiddenContent(value: object): unknown[] | undefined {
+  const isOpaque = types.isProxy(value) || types.isWeakMap(value) || types.isWeakSet(value) || types.isPromise(value);
+  return isOpaque ? undefined : readPrivateFields(value)?.concat(listNativeContent(value));
+}
+
+function listNativeContent(value: object): unknown[] {
+  if (types.isDate(value)) return [Date.prototype.toJSON.call(value)];
+  if (types.isMap(value) || types.isSet(value)) return [...(value as Iterable<unknown>)];
+  if (types.isRegExp(value)) return [value.source, value.flags];
+  if (types.isBoxedPrimitive(value)) return [value.valueOf()];
+  if (types.isAnyArrayBuffer(value)) return [Buffer.from(value).toString("base64")];
+  if (ArrayBuffer.isView(value))
+    return [Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString("base64")];
+  // Other built-in classes, and those with closures, show their content only here.
+  return "toJSON" in value ? [applyToJson(value)] : [];
 }

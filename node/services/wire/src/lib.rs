@@ -60,8 +60,8 @@ pub use retention::{checked_retention, retention_status};
 pub use scavenge::{scavenge_job, scavenge_page_token, scavenge_response};
 pub use selector::{key_refused, selector_refused};
 pub use snapshot::{
-    delete_snapshots_command, no_snapshot, save_snapshot_command, snapshot, snapshot_at,
-    snapshot_info, snapshot_page_size, snapshot_page_token, snapshot_schema_version,
+    check_revisions_of, delete_snapshots_command, no_snapshot, save_snapshot_command, snapshot,
+    snapshot_at, snapshot_info, snapshot_page_size, snapshot_page_token, snapshot_schema_version,
 };
 pub use subscription::{
     check_consumer, decode_definition, definition, definition_status, start_from, subscription,

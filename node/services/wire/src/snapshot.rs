@@ -23,6 +23,20 @@ const SOURCE: Limit =
 const CONTENT_TYPE: Limit =
     Limit { name: "content_type_bytes_max", maximum: limits::CONTENT_TYPE_BYTES_MAX };
 const PAGE: Limit = Limit { name: "snapshots_page_max", maximum: limits::SNAPSHOTS_PAGE_MAX };
+const REVISIONS: Limit =
+    Limit { name: "upcast_revisions_max", maximum: limits::UPCAST_REVISIONS_MAX };
+
+/// Checks the event types of a snapshot, whose revisions a read requests.
+pub fn check_revisions_of(request: &v1::ReadRequest) -> Result<(), Status> {
+    let types = &request.revisions_of;
+    if types.len() > REVISIONS.maximum {
+        return Err(limit_exceeded("revisions_of", REVISIONS, types.len(), "types", ""));
+    }
+    match types.first() {
+        Some(first) if !request.upcast => Err(invalid_field("revisions_of", first, "needs upcast")),
+        _ => Ok(()),
+    }
+}
 
 /// Checks a snapshot and encodes the command that saves it.
 pub fn save_snapshot_command(request: &v1::SaveSnapshotRequest) -> Result<Bytes, Status> {

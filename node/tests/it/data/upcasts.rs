@@ -262,3 +262,18 @@ async fn doubtful_versions_are_not_upcast_silently() {
         ],
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn invalid_request_for_revisions_is_refused() {
+    let (_store, client) = one_node(&[]).await;
+    for (upcast, types, expected) in [(false, 1, "needs upcast"), (true, 10_001, "10000")] {
+        let request = v1::ReadRequest {
+            stream_id: "orders-1".to_owned(),
+            upcast,
+            revisions_of: vec!["Placed".to_owned(); types],
+            ..Default::default()
+        };
+        let refusal = client.read(request).await.map(drop).unwrap_err().to_string();
+        assert!(refusal.contains("revisions_of") && refusal.contains(expected), "{refusal}");
+    }
+}

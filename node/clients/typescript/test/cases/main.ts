@@ -8,6 +8,7 @@ import { test } from "node:test";
 import { setTimeout } from "node:timers/promises";
 import {
   connect,
+  IncompleteHistoryError,
   InvalidArgumentError,
   ReckonError,
   type BatchHandler,
@@ -16,6 +17,7 @@ import {
 } from "../../src/index.js";
 import { makeEvent, startNode } from "../../src/testing/index.js";
 import { BLANK_STATES, Colour, CONVERSIONS, encoder, HANDLERS, UUID, VALUES } from "./samples.js";
+import { checkHistory, KINDS, registerSchema } from "./snapshot-property.js";
 
 const shared = JSON.parse(readFileSync("../service-cases.json", "utf8")) as {
   warnings: Record<string, string>;
@@ -44,6 +46,10 @@ test("client passes the shared cases", { timeout: 240_000 }, async (t) => {
         assert.match(actual, new RegExp(`^${pattern}$`, "s"), `${step}, but got: ${actual}`);
       }
     });
+  await t.test("snapshots never change a generated decision", async () => {
+    for (let seed = 0; seed < 2 * KINDS.length; seed++)
+      assert.ok((await checkHistory(store, seed)) > 0 || seed % KINDS.length >= 3, `seed ${seed} has used no snapshot`);
+  });
 });
 
 function find<T>(known: Record<string, T>, word: string): T {
@@ -65,7 +71,7 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
     await store.append(name, [{ type: name, ...event }], { expect: "any" });
     return (await store.read(name).toArray()).at(-1)?.raw ?? assert.fail();
   };
-  const decide = async (value: string, every?: string, restore?: (saved: unknown) => unknown, upcast = false) => {
+  const decide = async (value: string, every?: string, restore?: (saved: unknown) => unknown, options = {}) => {
     const expected = [find(VALUES, value)];
     let folded = 0;
     const { state } = await store.decide<unknown>(name, {
@@ -73,9 +79,9 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
       evolve: () => (folded++, expected),
       decide: () => [],
       snapshot: { restore },
-      upcast,
       snapshotEvery: every ? Number(every) : undefined,
       allowRemoved: true,
+      ...options,
     });
     assert.deepEqual(state, expected);
     return folded;
@@ -168,7 +174,20 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
     save: (value) =>
       store.saveSnapshot(name, 1, value in BLANK_STATES ? find(BLANK_STATES, value) : [find(VALUES, value)]),
     decide: (value, every) => decide(value, every),
-    upcast: (value, every) => decide(value, every, undefined, true),
+    upcast: (value, every) => decide(value, every, undefined, { upcast: true }),
+    strict: (value, every) =>
+      decide(value, every, undefined, { upcast: true, allowRemoved: false }).catch((error: unknown) =>
+        error instanceof IncompleteHistoryError ? "incomplete" : error,
+      ),
+    schema: (version, value) => registerSchema(store, name, Number(version), value),
+    "other-schema": () => registerSchema(store, `${name}-other`, 2, "1"),
+    "delete-schema": () => silently(store.raw.schemas.unregister({ eventType: name })),
+    "foreign-snapshot": (value, ...metadata) => {
+      const data = Buffer.from(JSON.stringify([find(VALUES, value)]));
+      return silently(
+        store.raw.snapshots.save({ streamId: name, version: 1n, data, metadata: Buffer.from(metadata.join()) }),
+      );
+    },
     restore: (value, every) => {
       const convert = find(CONVERSIONS, value);
       return decide(value, every, (saved) => (saved as never[]).map(convert));

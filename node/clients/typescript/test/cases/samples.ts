@@ -53,6 +53,7 @@ export const VALUES = {
   nan: NaN,
   cycle,
   set: new Set([1]),
+  shared: Array<unknown>(2).fill({}),
   tuple: [1n, undefined],
   "integer-keys": new Map([[1, 2]]),
   hidden: new Hidden().add(),

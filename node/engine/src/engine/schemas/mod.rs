@@ -9,7 +9,7 @@ mod state;
 mod tests;
 
 pub use command::{Enforcement, SchemaCommand, SchemaOutcome, SchemaRefusal};
-pub use state::{SchemaType, SchemaVersion, Schemas};
+pub use state::{SchemaType, SchemaVersion, Schemas, sha256};
 
 use super::{Defined, DefinitionChange, Engine, Outcome, ReadError, StateReader};
 

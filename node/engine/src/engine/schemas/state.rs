@@ -60,10 +60,14 @@ impl SchemaType {
 
 impl SchemaVersion {
     fn new(definition: Bytes, registered_at_us: u64) -> Self {
-        let digest =
-            digest(&SHA256, &definition).as_ref().try_into().expect("SHA-256 has 32 bytes");
+        let digest = sha256(&definition);
         Self { definition, digest, registered_at_us }
     }
+}
+
+/// The digest that identifies definitions and their parts.
+pub fn sha256(bytes: &[u8]) -> [u8; 32] {
+    digest(&SHA256, bytes).as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
 impl Schemas {

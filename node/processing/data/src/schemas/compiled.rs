@@ -14,6 +14,7 @@ use reckon_engine::filter::{Input, Rule, Transform, check_constants};
 use super::error::{DefinitionError, JSON_SCHEMA, Violation, check_limit, check_memory};
 use super::json_schema::{self, JsonSchema};
 use super::meter::Budget;
+use super::revision;
 
 const UPCASTS: &str = "definition.upcasts";
 
@@ -21,6 +22,8 @@ const UPCASTS: &str = "definition.upcasts";
 #[derive(Debug)]
 pub struct Upcasts {
     pub current: u32,
+    /// Changes with `current` and the steps. Empty: no event is converted.
+    pub revision: String,
     /// By the version that each step converts: the version of its result, and its transform.
     steps: BTreeMap<u32, (u32, Transform)>,
 }
@@ -106,7 +109,9 @@ impl Upcasts {
                 Err(error) => failure = failure.or(Some(error)),
             }
         }
-        let mut upcasts = Self { current: schema.current(), steps: BTreeMap::new() };
+        let mut upcasts =
+            Self { current: schema.current(), revision: String::new(), steps: BTreeMap::new() };
+        let mut steps = Vec::new();
         for (&from, text) in &texts {
             // A chain passes a version that is not registered only if that has a step, so it never ends there.
             let later = (Bound::Excluded(from), Bound::Unbounded);
@@ -114,7 +119,9 @@ impl Upcasts {
                 schema.versions.range(later).next().map_or(upcasts.current, |it| *it.0);
             let to = texts.range(later).next().map_or(registered, |it| registered.min(*it.0));
             failure = failure.or(upcasts.add_step(from, to, text).err());
+            steps.push((from, to, text.as_str()));
         }
+        upcasts.revision = revision::of_type(upcasts.current, &steps);
         (upcasts, failure)
     }
 

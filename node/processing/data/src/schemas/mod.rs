@@ -11,6 +11,7 @@ mod json_schema;
 mod meter;
 mod metered_json;
 mod registry;
+mod revision;
 mod shape;
 mod steps;
 #[cfg(test)]

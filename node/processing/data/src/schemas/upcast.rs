@@ -4,9 +4,10 @@
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::UpcastMetrics;
 use reckon_engine::engine::links::{DATA_CHANGED_FIELD, LINK_STREAM_PREFIX};
@@ -18,7 +19,7 @@ use reckon_engine::event::{
 use reckon_engine::filter::{Input, Transform, TransformError};
 use serde_json::value::RawValue;
 
-use super::{Registry, Upcasts};
+use super::{Registry, Upcasts, revision};
 
 const CHANGED_BY_LINK: &str = "the transform of the link has changed the data or the type, or the version of its \
                                source is unclear, and it has not set schema_version in the metadata";
@@ -100,6 +101,20 @@ impl Upcaster {
             }
         }
         page
+    }
+
+    /// Returns one revision for each different event type.
+    pub fn revisions(&self, event_types: BTreeSet<&str>) -> Vec<v1::UpcastRevision> {
+        let identify = |event_type: &str| {
+            let revision = if event_type == revision::ALL_TYPES {
+                revision::of_all_types(&self.schemas)
+            } else {
+                let upcasts = self.registry.upcasts(&self.schemas, event_type);
+                upcasts.map(|upcasts| upcasts.revision.clone()).unwrap_or_default()
+            };
+            v1::UpcastRevision { event_type: event_type.to_owned(), revision }
+        };
+        event_types.into_iter().map(identify).collect()
     }
 
     /// The steps of the event's type. `None`: the event needs none.

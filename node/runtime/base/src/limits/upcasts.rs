@@ -17,3 +17,6 @@ pub const UPCAST_EVENT_STEPS_MAX: u64 = 5_000_000;
 
 /// A node logs at most one failed upcast in this time.
 pub const UPCAST_LOG_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The event types in `revisions_of` of a read. The metadata of a snapshot has no room for more.
+pub const UPCAST_REVISIONS_MAX: usize = 10_000;

@@ -25,6 +25,7 @@ pub(super) struct SentPage<E> {
     pub next: Option<u64>,
     /// The removed events of this page, or of later ones.
     pub gap: Gap,
+    pub revisions: Vec<v1::UpcastRevision>,
 }
 
 impl<E: EventForm> From<Page> for SentPage<E> {
@@ -33,6 +34,7 @@ impl<E: EventForm> From<Page> for SentPage<E> {
             events: page.events.into_iter().map(E::of).collect(),
             next: page.next,
             gap: Gap::default(),
+            revisions: Vec::new(),
         }
     }
 }
@@ -69,7 +71,11 @@ where
             // A complete answer needs no task, and leaves in one frame.
             observed.events(first.events.len());
             observed.finish(&Ok(()));
-            let notes = first.gap.to_batch(self.filter.and_then(|filter| filter.take_failures()));
+            let failures = self.filter.and_then(|filter| filter.take_failures());
+            let notes = v1::EventBatch {
+                upcast_revisions: first.revisions,
+                ..first.gap.to_batch(failures)
+            };
             let is_empty = first.events.is_empty() && notes == v1::EventBatch::default();
             let events = (!is_empty).then(|| batch(ReadBatch { events: first.events, notes }));
             return Box::pin(stream::iter([header].into_iter().chain(events).map(Ok)));
@@ -108,7 +114,9 @@ where
             let is_silent =
                 page.events.is_empty() && last_sent.elapsed() >= limits::SCAN_REPORT_INTERVAL;
             let continue_at = page.next.filter(|_| is_silent);
-            if page.events.is_empty() && page.gap.is_empty() && continue_at.is_none() {
+            let has_notes =
+                !page.gap.is_empty() || !page.revisions.is_empty() || continue_at.is_some();
+            if page.events.is_empty() && !has_notes {
                 // All events of the page were filtered out. Other tasks must be able to run in between.
                 tokio::task::yield_now().await;
                 if answer.is_closed() {
@@ -116,7 +124,11 @@ where
                 }
             } else {
                 observed.events(page.events.len());
-                let notes = v1::EventBatch { continue_at, ..page.gap.to_batch(take_failures()) };
+                let notes = v1::EventBatch {
+                    continue_at,
+                    upcast_revisions: page.revisions,
+                    ..page.gap.to_batch(take_failures())
+                };
                 answer.send(batch(ReadBatch { events: page.events, notes })).await?;
                 last_sent = Instant::now();
             }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use reckon_api::v1;
 use reckon_base::metrics::{ReadKind, ReadObserved};
 use reckon_data::schemas::upcast::Upcaster;
-use reckon_engine::engine::{Direction, Page, ReadError, RecordedEvent, StateReader};
+use reckon_engine::engine::{Direction, Page, ReadError, StateReader};
 use reckon_requests::answer::Pages;
 use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::wire::Positions;
@@ -43,6 +43,7 @@ impl StreamsService {
         let is_resumed = resumed_since(request.metadata()).is_some();
         let request = request.into_inner();
         wire::check_stream_id(&request.stream_id)?;
+        wire::check_revisions_of(&request)?;
         let direction = wire::direction(request.direction)?;
         let start = wire::start(request.from, direction)?;
         let times = wire::times(request.since_us, request.until_us)?;
@@ -52,9 +53,10 @@ impl StreamsService {
         let admitted = self.upcasts.admit(request.upcast, &member, deadline).await;
         let (observed, admitted) = continue_read(observed, admitted)?;
         let upcaster = admitted.as_ref().map(Upcasting::current);
-        let convert = Arc::new(page_converter::<E>(upcaster, |event| event.version));
+        let convert = Arc::new(page_converter::<E>(upcaster.clone(), ReadScope::Stream));
 
         let stream_id = request.stream_id;
+        let revisions_of = request.revisions_of;
         let limit = wire::limit(request.limit);
         let convert_first = Arc::clone(&convert);
         let open = move |reader: &StateReader| -> Result<_, ReadError> {
@@ -69,9 +71,15 @@ impl StreamsService {
                     Err(status) => return Ok(Err(status)),
                 };
                 part.with_deleted = is_resumed;
-                let first = first_page(part.begin(reader, start)?, limit, |from, events_max| {
-                    part.page(reader, from, events_max).map(&*convert_first)
-                });
+                let mut first =
+                    first_page(part.begin(reader, start)?, limit, |from, events_max| {
+                        part.page(reader, from, events_max).map(&*convert_first)
+                    });
+                if let (Ok(first), Some(upcaster)) = (&mut first, &upcaster) {
+                    let of_events = first.revisions.iter().map(|it| &it.event_type);
+                    let types = of_events.chain(&revisions_of).map(String::as_str).collect();
+                    first.revisions = upcaster.revisions(types);
+                }
                 let header = part.header(next_position, part.removed(reader, start, limit)?);
                 // Repeat if events were removed meanwhile, because header and events would reflect different states.
                 if !reader.stream(&stream_id)?.was_removed_or_reopened_since(&before) {
@@ -136,7 +144,7 @@ impl StreamsService {
         let admitted = self.upcasts.admit(request.upcast, &member, deadline).await;
         let (observed, admitted) = continue_read(observed, admitted)?;
         let upcaster = admitted.as_ref().map(Upcasting::current);
-        let convert = page_converter::<E>(upcaster, |event| event.position);
+        let convert = page_converter::<E>(upcaster, ReadScope::All);
 
         let limit = wire::limit(request.limit);
         let opened = admission::read_state(&member, deadline, move |reader| {
@@ -215,19 +223,35 @@ impl<E: EventForm, C: Fn(Page) -> SentPage<E>> WatchedRead<C> {
     }
 }
 
+/// Which streams a read covers.
+#[derive(Clone, Copy)]
+enum ReadScope {
+    Stream,
+    All,
+}
+
 /// Returns a function that upcasts a page, if the read requests that. If it shortens the page, the next one begins at
-/// the `number` of the first remaining event: its version or position.
+/// the first remaining event.
 fn page_converter<E: EventForm>(
     upcaster: Option<Upcaster>,
-    number: fn(&RecordedEvent) -> u64,
+    scope: ReadScope,
 ) -> impl Fn(Page) -> SentPage<E> + Send + Sync + 'static {
     move |page| match &upcaster {
         Some(upcaster) => {
-            let (events, next) = upcaster.upcast_page(&page, number);
+            let (events, next) = upcaster.upcast_page(&page, |event| match scope {
+                ReadScope::Stream => event.version,
+                ReadScope::All => event.position,
+            });
+            let types = events.iter().map(|it| it.event.event().event_type);
+            let revisions = match scope {
+                ReadScope::Stream => upcaster.revisions(types.collect()),
+                ReadScope::All => Vec::new(),
+            };
             SentPage {
                 events: events.into_iter().map(upcast_message).map(E::from).collect(),
                 next,
                 gap: Gap::default(),
+                revisions,
             }
         }
         None => page.into(),

@@ -16,6 +16,7 @@ from .calls import Caller, is_set, receive_until, receive_within
 from .errors import HistoryChangedError, IncompleteError, ReckonError
 from .events import Event, report_upcast
 from .log import log
+from .revisions import ReadRevisions
 from .transport import Call, Headers, Stop, T
 
 OnIncomplete = Callable[[IncompleteError], object]
@@ -155,6 +156,7 @@ class Reading(Events):
         self._is_stream = isinstance(request, ReadRequest)
         # The versions or positions that existed at the first header.
         self.bounds = range(0)
+        self.revisions = ReadRevisions(request.upcast)
         # None: the read begins at a time, and has had no event.
         self._next: int | None = None
         # All events have arrived. Reports can still follow, but a broken call is not resumed.
@@ -191,6 +193,7 @@ class Reading(Events):
             self._is_over = True
             return
         batch: EventBatch = message.events
+        self.revisions.report(batch.upcast_revisions)
         self._report_message(batch)
         for event in batch.events:
             at = event.version if self._is_stream else event.position

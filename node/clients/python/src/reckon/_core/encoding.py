@@ -12,7 +12,7 @@ from uuid import UUID
 
 from .errors import invalid
 from .log import warn_throttled
-from .states import find_secret
+from .models import find_secret
 
 Encoder = Callable[[Any], object]
 """Converts a value for which JSON has no type, like `default` of `json.dumps`. `TypeError` leaves it to the client."""

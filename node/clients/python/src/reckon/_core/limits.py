@@ -53,6 +53,11 @@ EXTEND_DEFAULT_S = 600.0
 BATCH_EVENTS_DEFAULT = 100
 # `snapshot_every` keeps this many snapshots of a stream.
 SNAPSHOTS_KEPT = 3
+# Half of the metadata of a snapshot.
+REVISIONS_BYTES_MAX = 32 << 10
+STATE_DIGEST_DIGITS = 16
+# `save_snapshot` knows the upcasts of this many states. A decision has up to two.
+FOLDS_REMEMBERED = 2000
 # An equal warning is repeated after this time, or after this many other ones.
 WARNING_INTERVAL_S = 60.0
 WARNINGS_REMEMBERED = 1000

@@ -40,6 +40,7 @@ from .errors import invalid
 from .events import Event, Snapshot
 from .filters import Filter, Query, encode_filter
 from .log import log
+from .revisions import RecentFolds
 from .snapshots import DecisionSnapshots, check_models, encode_snapshot, load_snapshot
 from .subscriptions import SubscriptionOperations
 from .transport import Stop, Transport
@@ -50,6 +51,7 @@ class Operations(SubscriptionOperations):
         if encoder is not None and not callable(encoder):
             raise invalid("encoder", f"is {encoder!r}, but must be a function")
         self._caller = Caller(transport, timeout_s, encoder)
+        self._recent = RecentFolds()
 
     async def append(
         self,
@@ -150,7 +152,8 @@ class Operations(SubscriptionOperations):
         unless `allow_removed` or `allow_erased` accepts that. `allow_incomplete` sets both.
 
         With `snapshot_every`, it saves a snapshot when it has folded that many events, if `from_snapshot` restores the
-        same state from it. `from_snapshot` is then `Snapshot.json` by default.
+        same state from it. `from_snapshot` is then `Snapshot.json` by default. `snapshot_schema_version` is the
+        version of the fold: raise it when `initial` or `evolve` changes.
         """
         if check_count("snapshot_every", snapshot_every):
             from_snapshot = from_snapshot or Snapshot.json
@@ -158,11 +161,11 @@ class Operations(SubscriptionOperations):
             raise invalid("snapshot_schema_version", f"is {snapshot_schema_version}, but needs from_snapshot")
         stream = check_text("stream", stream)
         allowed = allow_removed or allow_incomplete, allow_erased or allow_incomplete
-        decider = Decider(self._caller, stream, initial, evolve, decide, upcast, *allowed)
+        decider = Decider(self._caller, self._recent, stream, initial, evolve, decide, upcast, *allowed)
         snapshots = None
         if from_snapshot:
             snapshots = DecisionSnapshots(
-                self._caller, stream, snapshot_schema_version, from_snapshot, snapshot_every, bool(upcast)
+                self._caller, self._recent, stream, snapshot_schema_version, from_snapshot, snapshot_every, bool(upcast)
             )
         return await decider.run(lambda: decider.load_stream(snapshots), attempts)
 
@@ -187,7 +190,7 @@ class Operations(SubscriptionOperations):
         """
         stream = check_text("stream", stream)
         allowed = allow_removed or allow_incomplete, allow_erased or allow_incomplete
-        decider = Decider(self._caller, stream, initial, evolve, decide, upcast, *allowed, refuse_doubt)
+        decider = Decider(self._caller, self._recent, stream, initial, evolve, decide, upcast, *allowed, refuse_doubt)
         return await decider.run(lambda: decider.load_query(query), attempts)
 
     async def save_snapshot(
@@ -201,7 +204,9 @@ class Operations(SubscriptionOperations):
         content_type: str | None = None,
     ) -> SaveSnapshotResponse:
         """Saves the state up to and including `version`, encoded like event data. `keep` deletes older snapshots."""
-        request = encode_snapshot(self._caller, check_text("stream", stream), check_number("version", version), state)
+        stream = check_text("stream", stream)
+        version = check_number("version", version)
+        request = encode_snapshot(self._caller, stream, version, state, self._recent.find(stream, version))
         check_models(self._caller, state)
         options = SaveSnapshotRequest(
             content_type=content_type,

@@ -160,7 +160,7 @@ class ReadFrom(_message.Message):
     def __init__(self, at: _Optional[int] = ..., start: bool = ..., end: bool = ..., time_us: _Optional[int] = ...) -> None: ...
 
 class ReadRequest(_message.Message):
-    __slots__ = ("stream_id", "direction", "start_from", "limit", "consistency", "since_us", "until_us", "upcast")
+    __slots__ = ("stream_id", "direction", "start_from", "limit", "consistency", "since_us", "until_us", "upcast", "revisions_of")
     STREAM_ID_FIELD_NUMBER: _ClassVar[int]
     DIRECTION_FIELD_NUMBER: _ClassVar[int]
     START_FROM_FIELD_NUMBER: _ClassVar[int]
@@ -169,6 +169,7 @@ class ReadRequest(_message.Message):
     SINCE_US_FIELD_NUMBER: _ClassVar[int]
     UNTIL_US_FIELD_NUMBER: _ClassVar[int]
     UPCAST_FIELD_NUMBER: _ClassVar[int]
+    REVISIONS_OF_FIELD_NUMBER: _ClassVar[int]
     stream_id: str
     direction: Direction
     start_from: ReadFrom
@@ -177,7 +178,8 @@ class ReadRequest(_message.Message):
     since_us: int
     until_us: int
     upcast: bool
-    def __init__(self, stream_id: _Optional[str] = ..., direction: _Optional[_Union[Direction, str]] = ..., start_from: _Optional[_Union[ReadFrom, _Mapping]] = ..., limit: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., upcast: bool = ...) -> None: ...
+    revisions_of: _containers.RepeatedScalarFieldContainer[str]
+    def __init__(self, stream_id: _Optional[str] = ..., direction: _Optional[_Union[Direction, str]] = ..., start_from: _Optional[_Union[ReadFrom, _Mapping]] = ..., limit: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., upcast: bool = ..., revisions_of: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ReadResponse(_message.Message):
     __slots__ = ("header", "events")
@@ -200,20 +202,30 @@ class ReadHeader(_message.Message):
     def __init__(self, first_version: _Optional[int] = ..., last_version: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., next_position: _Optional[int] = ...) -> None: ...
 
 class EventBatch(_message.Message):
-    __slots__ = ("events", "filter_failures", "overtaken", "continue_at", "doubt", "removed_position")
+    __slots__ = ("events", "filter_failures", "overtaken", "continue_at", "doubt", "removed_position", "upcast_revisions")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     FILTER_FAILURES_FIELD_NUMBER: _ClassVar[int]
     OVERTAKEN_FIELD_NUMBER: _ClassVar[int]
     CONTINUE_AT_FIELD_NUMBER: _ClassVar[int]
     DOUBT_FIELD_NUMBER: _ClassVar[int]
     REMOVED_POSITION_FIELD_NUMBER: _ClassVar[int]
+    UPCAST_REVISIONS_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[_event_pb2.Event]
     filter_failures: _filter_pb2.FilterFailures
     overtaken: bool
     continue_at: int
     doubt: bool
     removed_position: int
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., overtaken: bool = ..., continue_at: _Optional[int] = ..., doubt: bool = ..., removed_position: _Optional[int] = ...) -> None: ...
+    upcast_revisions: _containers.RepeatedCompositeFieldContainer[UpcastRevision]
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., overtaken: bool = ..., continue_at: _Optional[int] = ..., doubt: bool = ..., removed_position: _Optional[int] = ..., upcast_revisions: _Optional[_Iterable[_Union[UpcastRevision, _Mapping]]] = ...) -> None: ...
+
+class UpcastRevision(_message.Message):
+    __slots__ = ("event_type", "revision")
+    EVENT_TYPE_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
+    event_type: str
+    revision: str
+    def __init__(self, event_type: _Optional[str] = ..., revision: _Optional[str] = ...) -> None: ...
 
 class ReadAllRequest(_message.Message):
     __slots__ = ("direction", "start_from", "limit", "consistency", "include_system", "since_us", "until_us", "filter", "upcast")

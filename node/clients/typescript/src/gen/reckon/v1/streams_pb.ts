@@ -23,7 +23,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/streams.proto.
  */
 export const file_reckon_v1_streams: GenFile = /*@__PURE__*/
-  fileDesc("ChdyZWNrb24vdjEvc3RyZWFtcy5wcm90bxIJcmVja29uLnYxImgKDUFwcGVuZFJlcXVlc3QSKAoHYXBwZW5kcxgBIAMoCzIXLnJlY2tvbi52MS5TdHJlYW1BcHBlbmQSLQoJY29uZGl0aW9uGAIgASgLMhoucmVja29uLnYxLkFwcGVuZENvbmRpdGlvbiKUAQoPQXBwZW5kQ29uZGl0aW9uEh8KBXF1ZXJ5GAEgASgLMhAucmVja29uLnYxLlF1ZXJ5EhoKDWZyb21fcG9zaXRpb24YAyABKARIAIgBARIfCg5hZnRlcl9wb3NpdGlvbhgCIAEoBEICGAFIAYgBAUIQCg5fZnJvbV9wb3NpdGlvbkIRCg9fYWZ0ZXJfcG9zaXRpb24iZwoSQXBwZW5kQmF0Y2hSZXF1ZXN0EigKBmFwcGVuZBgBIAEoCzIYLnJlY2tvbi52MS5BcHBlbmRSZXF1ZXN0EhIKCnRpbWVvdXRfbXMYAiABKA0SEwoLdHJhY2VwYXJlbnQYAyABKAkihQEKE0FwcGVuZEJhdGNoUmVzcG9uc2USLQoIYXBwZW5kZWQYASABKAsyGS5yZWNrb24udjEuQXBwZW5kUmVzcG9uc2VIABIkCgZmYWlsZWQYAiABKAsyEi5yZWNrb24udjEuRmFpbHVyZUgAEg4KBmxlYWRlchgDIAEoCUIJCgdvdXRjb21lIjkKB0ZhaWx1cmUSDAoEY29kZRgBIAEoBRIPCgdtZXNzYWdlGAIgASgJEg8KB2RldGFpbHMYAyABKAwicwoMU3RyZWFtQXBwZW5kEhEKCXN0cmVhbV9pZBgBIAEoCRIrCgtleHBlY3RhdGlvbhgCIAEoCzIWLnJlY2tvbi52MS5FeHBlY3RhdGlvbhIjCgZldmVudHMYAyADKAsyEy5yZWNrb24udjEuTmV3RXZlbnQiQQoLRXhwZWN0YXRpb24SEQoHdmVyc2lvbhgBIAEoA0gAEhcKDXN0cmVhbV9leGlzdHMYAiABKAhIAEIGCgRraW5kIn0KDkFwcGVuZFJlc3BvbnNlEioKB3N0cmVhbXMYASADKAsyGS5yZWNrb24udjEuU3RyZWFtQXBwZW5kZWQSFgoOZmlyc3RfcG9zaXRpb24YAiABKAQSFQoNbGFzdF9wb3NpdGlvbhgDIAEoBBIQCghlcG9jaF91cxgEIAEoBCI5Cg5TdHJlYW1BcHBlbmRlZBIRCglzdHJlYW1faWQYASABKAkSFAoMbGFzdF92ZXJzaW9uGAIgASgEIlsKC0NvbnNpc3RlbmN5EhYKDGxpbmVhcml6YWJsZRgBIAEoCEgAEg8KBXN0YWxlGAIgASgISAASGwoRYXRfbGVhc3RfcG9zaXRpb24YAyABKARIAEIGCgRraW5kIlMKCFJlYWRGcm9tEgwKAmF0GAEgASgESAASDwoFc3RhcnQYAiABKAhIABINCgNlbmQYAyABKAhIABIRCgd0aW1lX3VzGAQgASgESABCBgoEa2luZCKMAgoLUmVhZFJlcXVlc3QSEQoJc3RyZWFtX2lkGAEgASgJEicKCWRpcmVjdGlvbhgCIAEoDjIULnJlY2tvbi52MS5EaXJlY3Rpb24SLQoKc3RhcnRfZnJvbRgDIAEoCzITLnJlY2tvbi52MS5SZWFkRnJvbVIEZnJvbRINCgVsaW1pdBgEIAEoBBIrCgtjb25zaXN0ZW5jeRgFIAEoCzIWLnJlY2tvbi52MS5Db25zaXN0ZW5jeRIVCghzaW5jZV91cxgGIAEoBEgAiAEBEhUKCHVudGlsX3VzGAcgASgESAGIAQESDgoGdXBjYXN0GAggASgIQgsKCV9zaW5jZV91c0ILCglfdW50aWxfdXMiawoMUmVhZFJlc3BvbnNlEicKBmhlYWRlchgBIAEoCzIVLnJlY2tvbi52MS5SZWFkSGVhZGVySAASJwoGZXZlbnRzGAIgASgLMhUucmVja29uLnYxLkV2ZW50QmF0Y2hIAEIJCgdtZXNzYWdlInsKClJlYWRIZWFkZXISFQoNZmlyc3RfdmVyc2lvbhgBIAEoAxIUCgxsYXN0X3ZlcnNpb24YAiABKAMSKQoHcmVtb3ZlZBgEIAEoCzIYLnJlY2tvbi52MS5SZW1vdmVkRXZlbnRzEhUKDW5leHRfcG9zaXRpb24YAyABKAQi4gEKCkV2ZW50QmF0Y2gSIAoGZXZlbnRzGAEgAygLMhAucmVja29uLnYxLkV2ZW50EjIKD2ZpbHRlcl9mYWlsdXJlcxgUIAEoCzIZLnJlY2tvbi52MS5GaWx0ZXJGYWlsdXJlcxIRCglvdmVydGFrZW4YFSABKAgSGAoLY29udGludWVfYXQYFiABKARIAIgBARINCgVkb3VidBgXIAEoCBIdChByZW1vdmVkX3Bvc2l0aW9uGBggASgESAGIAQFCDgoMX2NvbnRpbnVlX2F0QhMKEV9yZW1vdmVkX3Bvc2l0aW9uIrcCCg5SZWFkQWxsUmVxdWVzdBInCglkaXJlY3Rpb24YASABKA4yFC5yZWNrb24udjEuRGlyZWN0aW9uEi0KCnN0YXJ0X2Zyb20YAiABKAsyEy5yZWNrb24udjEuUmVhZEZyb21SBGZyb20SDQoFbGltaXQYAyABKAQSKwoLY29uc2lzdGVuY3kYBCABKAsyFi5yZWNrb24udjEuQ29uc2lzdGVuY3kSFgoOaW5jbHVkZV9zeXN0ZW0YBSABKAgSFQoIc2luY2VfdXMYBiABKARIAIgBARIVCgh1bnRpbF91cxgHIAEoBEgBiAEBEiEKBmZpbHRlchgIIAEoCzIRLnJlY2tvbi52MS5GaWx0ZXISDgoGdXBjYXN0GAkgASgIQgsKCV9zaW5jZV91c0ILCglfdW50aWxfdXMicQoPUmVhZEFsbFJlc3BvbnNlEioKBmhlYWRlchgBIAEoCzIYLnJlY2tvbi52MS5SZWFkQWxsSGVhZGVySAASJwoGZXZlbnRzGAIgASgLMhUucmVja29uLnYxLkV2ZW50QmF0Y2hIAEIJCgdtZXNzYWdlIlEKDVJlYWRBbGxIZWFkZXISKQoHcmVtb3ZlZBgCIAEoCzIYLnJlY2tvbi52MS5SZW1vdmVkRXZlbnRzEhUKDW5leHRfcG9zaXRpb24YASABKAQilgIKDENvdW50UmVxdWVzdBIaCg1mcm9tX3Bvc2l0aW9uGAEgASgESACIAQESGAoLdG9fcG9zaXRpb24YAiABKARIAYgBARIVCghzaW5jZV91cxgDIAEoBEgCiAEBEhUKCHVudGlsX3VzGAQgASgESAOIAQESIQoGZmlsdGVyGAUgASgLMhEucmVja29uLnYxLkZpbHRlchIWCg5pbmNsdWRlX3N5c3RlbRgGIAEoCBIrCgtjb25zaXN0ZW5jeRgHIAEoCzIWLnJlY2tvbi52MS5Db25zaXN0ZW5jeUIQCg5fZnJvbV9wb3NpdGlvbkIOCgxfdG9fcG9zaXRpb25CCwoJX3NpbmNlX3VzQgsKCV91bnRpbF91cyLOAQoNQ291bnRSZXNwb25zZRIOCgZldmVudHMYASABKAQSKQoHcmVtb3ZlZBgDIAEoCzIYLnJlY2tvbi52MS5SZW1vdmVkRXZlbnRzEhUKDW5leHRfcG9zaXRpb24YAiABKAQSMgoPZmlsdGVyX2ZhaWx1cmVzGBQgASgLMhkucmVja29uLnYxLkZpbHRlckZhaWx1cmVzEhgKC2NvbnRpbnVlX2F0GBUgASgESACIAQESDQoFZG91YnQYFiABKAhCDgoMX2NvbnRpbnVlX2F0IpQCCgpBbnlSZXF1ZXN0EhoKDWZyb21fcG9zaXRpb24YASABKARIAIgBARIYCgt0b19wb3NpdGlvbhgCIAEoBEgBiAEBEhUKCHNpbmNlX3VzGAMgASgESAKIAQESFQoIdW50aWxfdXMYBCABKARIA4gBARIhCgZmaWx0ZXIYBSABKAsyES5yZWNrb24udjEuRmlsdGVyEhYKDmluY2x1ZGVfc3lzdGVtGAYgASgIEisKC2NvbnNpc3RlbmN5GAcgASgLMhYucmVja29uLnYxLkNvbnNpc3RlbmN5QhAKDl9mcm9tX3Bvc2l0aW9uQg4KDF90b19wb3NpdGlvbkILCglfc2luY2VfdXNCCwoJX3VudGlsX3VzIu0BCgtBbnlSZXNwb25zZRILCgNhbnkYASABKAgSFQoIcG9zaXRpb24YAiABKARIAIgBARIpCgdyZW1vdmVkGAQgASgLMhgucmVja29uLnYxLlJlbW92ZWRFdmVudHMSFQoNbmV4dF9wb3NpdGlvbhgDIAEoBBIyCg9maWx0ZXJfZmFpbHVyZXMYFCABKAsyGS5yZWNrb24udjEuRmlsdGVyRmFpbHVyZXMSGAoLY29udGludWVfYXQYFSABKARIAYgBARINCgVkb3VidBgWIAEoCEILCglfcG9zaXRpb25CDgoMX2NvbnRpbnVlX2F0IiwKFkNoZWNrRXhwcmVzc2lvblJlcXVlc3QSEgoKZXhwcmVzc2lvbhgBIAEoCSJKChdDaGVja0V4cHJlc3Npb25SZXNwb25zZRIMCgR0eXBlGAEgASgJEg4KBmZpbHRlchgCIAEoCBIRCgl2YXJpYWJsZXMYAyADKAkiUgoQR2V0U3RyZWFtUmVxdWVzdBIRCglzdHJlYW1faWQYASABKAkSKwoLY29uc2lzdGVuY3kYAiABKAsyFi5yZWNrb24udjEuQ29uc2lzdGVuY3kifQoRR2V0U3RyZWFtUmVzcG9uc2USJQoGc3RyZWFtGAEgASgLMhUucmVja29uLnYxLlN0cmVhbUluZm8SKgoIYXJjaGl2ZWQYAiADKAsyGC5yZWNrb24udjEuQXJjaGl2ZWRSYW5nZRIVCg1kZWxldGVkX2JlbG93GAMgASgEIjwKDUFyY2hpdmVkUmFuZ2USFQoNZmlyc3RfdmVyc2lvbhgBIAEoBBIUCgxsYXN0X3ZlcnNpb24YAiABKAQiwAEKClN0cmVhbUluZm8SEQoJc3RyZWFtX2lkGAEgASgJEg4KBmV4aXN0cxgCIAEoCBIVCg1maXJzdF92ZXJzaW9uGAMgASgDEhQKDGxhc3RfdmVyc2lvbhgEIAEoAxIOCgZldmVudHMYBSABKAQSFgoOZmlyc3RfZXBvY2hfdXMYBiABKAQSFQoNbGFzdF9lcG9jaF91cxgHIAEoBBIPCgdkZWxldGVkGAggASgIEhIKCnRvbWJzdG9uZWQYCSABKAgi2QEKEkxpc3RTdHJlYW1zUmVxdWVzdBIRCglwYWdlX3NpemUYASABKA0SEgoKcGFnZV90b2tlbhgCIAEoCRIOCgZwcmVmaXgYAyABKAkSFgoOaW5jbHVkZV9zeXN0ZW0YBCABKAgSKwoLY29uc2lzdGVuY3kYBSABKAsyFi5yZWNrb24udjEuQ29uc2lzdGVuY3kSDwoHcGF0dGVybhgGIAEoCRIOCgZzdWZmaXgYByABKAkSDQoFcmVnZXgYCCABKAkSFwoPaW5jbHVkZV9kZWxldGVkGAkgASgIIlYKE0xpc3RTdHJlYW1zUmVzcG9uc2USJgoHc3RyZWFtcxgBIAMoCzIVLnJlY2tvbi52MS5TdHJlYW1JbmZvEhcKD25leHRfcGFnZV90b2tlbhgCIAEoCSJjChBWZXJzaW9uQXRSZXF1ZXN0EhEKCXN0cmVhbV9pZBgBIAEoCRIPCgd0aW1lX3VzGAIgASgEEisKC2NvbnNpc3RlbmN5GAMgASgLMhYucmVja29uLnYxLkNvbnNpc3RlbmN5Ik8KEVZlcnNpb25BdFJlc3BvbnNlEikKB3JlbW92ZWQYAiABKAsyGC5yZWNrb24udjEuUmVtb3ZlZEV2ZW50cxIPCgd2ZXJzaW9uGAEgASgDIlcKEEhhc0V2ZW50c1JlcXVlc3QSKwoLY29uc2lzdGVuY3kYASABKAsyFi5yZWNrb24udjEuQ29uc2lzdGVuY3kSFgoOaW5jbHVkZV9zeXN0ZW0YAiABKAgiJwoRSGFzRXZlbnRzUmVzcG9uc2USEgoKaGFzX2V2ZW50cxgBIAEoCCJQCg9HZXRFdmVudFJlcXVlc3QSEAoIZXZlbnRfaWQYASABKAkSKwoLY29uc2lzdGVuY3kYAiABKAsyFi5yZWNrb24udjEuQ29uc2lzdGVuY3kiMwoQR2V0RXZlbnRSZXNwb25zZRIfCgVldmVudBgBIAEoCzIQLnJlY2tvbi52MS5FdmVudCJPCg1EZWxldGVSZXF1ZXN0EhEKCXN0cmVhbV9pZBgBIAEoCRIrCgtleHBlY3RhdGlvbhgCIAEoCzIWLnJlY2tvbi52MS5FeHBlY3RhdGlvbiJKCg5EZWxldGVSZXNwb25zZRIUCgxsYXN0X3ZlcnNpb24YASABKAMSEAoIcG9zaXRpb24YAiABKAQSEAoIYXJjaGl2ZXMYAyABKAQiUgoQVG9tYnN0b25lUmVxdWVzdBIRCglzdHJlYW1faWQYASABKAkSKwoLZXhwZWN0YXRpb24YAiABKAsyFi5yZWNrb24udjEuRXhwZWN0YXRpb24iOwoRVG9tYnN0b25lUmVzcG9uc2USFAoMbGFzdF92ZXJzaW9uGAEgASgDEhAKCHBvc2l0aW9uGAIgASgEImkKD1RydW5jYXRlUmVxdWVzdBIRCglzdHJlYW1faWQYASABKAkSFgoOYmVmb3JlX3ZlcnNpb24YAiABKAQSKwoLZXhwZWN0YXRpb24YAyABKAsyFi5yZWNrb24udjEuRXhwZWN0YXRpb24iUQoQVHJ1bmNhdGVSZXNwb25zZRIVCg1maXJzdF92ZXJzaW9uGAEgASgEEhQKDGxhc3RfdmVyc2lvbhgCIAEoAxIQCghwb3NpdGlvbhgDIAEoBCKnAQoMV2F0Y2hSZXF1ZXN0EiQKCGZlYXR1cmVzGAEgAygOMhIucmVja29uLnYxLkZlYXR1cmUSGgoNZnJvbV9wb3NpdGlvbhgCIAEoBEgAiAEBEhYKDmluY2x1ZGVfc3lzdGVtGAMgASgIEisKC2NvbnNpc3RlbmN5GAQgASgLMhYucmVja29uLnYxLkNvbnNpc3RlbmN5QhAKDl9mcm9tX3Bvc2l0aW9uIpMBCg1XYXRjaFJlc3BvbnNlEigKBmhlYWRlchgBIAEoCzIWLnJlY2tvbi52MS5XYXRjaEhlYWRlckgAEiMKBm5vdGljZRgCIAEoCzIRLnJlY2tvbi52MS5Ob3RpY2VIABIoCgljYXVnaHRfdXAYAyABKAsyEy5yZWNrb24udjEuQ2F1Z2h0VXBIAEIJCgdtZXNzYWdlIiQKC1dhdGNoSGVhZGVyEhUKDWZyb21fcG9zaXRpb24YASABKAQiVQoIQ2F1Z2h0VXASFQoNbmV4dF9wb3NpdGlvbhgBIAEoBBIyCg9maWx0ZXJfZmFpbHVyZXMYFCABKAsyGS5yZWNrb24udjEuRmlsdGVyRmFpbHVyZXMi9wIKBk5vdGljZRIQCghwb3NpdGlvbhgBIAEoBBIQCghlcG9jaF91cxgCIAEoBBIjCgdmZWF0dXJlGAMgASgOMhIucmVja29uLnYxLkZlYXR1cmUSIQoGY2hhbmdlGAQgASgOMhEucmVja29uLnYxLkNoYW5nZRIlCgZzdHJlYW0YBSABKAsyFS5yZWNrb24udjEuU3RyZWFtSW5mbxI3CgxzdWJzY3JpcHRpb24YBiABKAsyIS5yZWNrb24udjEuU3Vic2NyaXB0aW9uRGVmaW5pdGlvbhIuCglzbmFwc2hvdHMYByABKAsyGy5yZWNrb24udjEuQ2hhbmdlZFNuYXBzaG90cxIoCglzY2F2ZW5nZWQYCCADKAsyFS5yZWNrb24udjEuU3RyZWFtSW5mbxIkCgRsaW5rGAkgASgLMhYucmVja29uLnYxLkNoYW5nZWRMaW5rEiEKBnNjaGVtYRgKIAEoCzIRLnJlY2tvbi52MS5TY2hlbWEiTQoLQ2hhbmdlZExpbmsSLQoKZGVmaW5pdGlvbhgBIAEoCzIZLnJlY2tvbi52MS5MaW5rRGVmaW5pdGlvbhIPCgdzdGFydGVkGAIgASgIIjcKEENoYW5nZWRTbmFwc2hvdHMSEQoJc3RyZWFtX2lkGAEgASgJEhAKCHZlcnNpb25zGAIgAygEKlUKCURpcmVjdGlvbhIZChVESVJFQ1RJT05fVU5TUEVDSUZJRUQQABIVChFESVJFQ1RJT05fRk9SV0FSRBABEhYKEkRJUkVDVElPTl9CQUNLV0FSRBACKpEBCgdGZWF0dXJlEhcKE0ZFQVRVUkVfVU5TUEVDSUZJRUQQABITCg9GRUFUVVJFX1NUUkVBTVMQARIZChVGRUFUVVJFX1NVQlNDUklQVElPTlMQAhIVChFGRUFUVVJFX1NOQVBTSE9UUxADEhEKDUZFQVRVUkVfTElOS1MQBBITCg9GRUFUVVJFX1NDSEVNQVMQBSpzCgZDaGFuZ2USFgoSQ0hBTkdFX1VOU1BFQ0lGSUVEEAASEgoOQ0hBTkdFX0NSRUFURUQQARISCg5DSEFOR0VfVVBEQVRFRBACEhIKDkNIQU5HRV9ERUxFVEVEEAMSFQoRQ0hBTkdFX1RPTUJTVE9ORUQQBDLKCwoHU3RyZWFtcxJQCgZBcHBlbmQSGC5yZWNrb24udjEuQXBwZW5kUmVxdWVzdBoZLnJlY2tvbi52MS5BcHBlbmRSZXNwb25zZSIRsoUcDXN0cmVhbS9hcHBlbmQSYwoLQXBwZW5kQmF0Y2gSHS5yZWNrb24udjEuQXBwZW5kQmF0Y2hSZXF1ZXN0Gh4ucmVja29uLnYxLkFwcGVuZEJhdGNoUmVzcG9uc2UiEbKFHA1zdHJlYW0vYXBwZW5kKAEwARJKCgRSZWFkEhYucmVja29uLnYxLlJlYWRSZXF1ZXN0GhcucmVja29uLnYxLlJlYWRSZXNwb25zZSIPsoUcC3N0cmVhbS9yZWFkMAESUwoHUmVhZEFsbBIZLnJlY2tvbi52MS5SZWFkQWxsUmVxdWVzdBoaLnJlY2tvbi52MS5SZWFkQWxsUmVzcG9uc2UiD7KFHAtzdHJlYW0vcmVhZDABEksKBUNvdW50EhcucmVja29uLnYxLkNvdW50UmVxdWVzdBoYLnJlY2tvbi52MS5Db3VudFJlc3BvbnNlIg+yhRwLc3RyZWFtL3JlYWQSRQoDQW55EhUucmVja29uLnYxLkFueVJlcXVlc3QaFi5yZWNrb24udjEuQW55UmVzcG9uc2UiD7KFHAtzdHJlYW0vcmVhZBJkCg9DaGVja0V4cHJlc3Npb24SIS5yZWNrb24udjEuQ2hlY2tFeHByZXNzaW9uUmVxdWVzdBoiLnJlY2tvbi52MS5DaGVja0V4cHJlc3Npb25SZXNwb25zZSIKsoUcBmNhbGxlchJXCglHZXRTdHJlYW0SGy5yZWNrb24udjEuR2V0U3RyZWFtUmVxdWVzdBocLnJlY2tvbi52MS5HZXRTdHJlYW1SZXNwb25zZSIPsoUcC3N0cmVhbS9yZWFkEl0KC0xpc3RTdHJlYW1zEh0ucmVja29uLnYxLkxpc3RTdHJlYW1zUmVxdWVzdBoeLnJlY2tvbi52MS5MaXN0U3RyZWFtc1Jlc3BvbnNlIg+yhRwLc3RyZWFtL3JlYWQSVwoJVmVyc2lvbkF0EhsucmVja29uLnYxLlZlcnNpb25BdFJlcXVlc3QaHC5yZWNrb24udjEuVmVyc2lvbkF0UmVzcG9uc2UiD7KFHAtzdHJlYW0vcmVhZBJXCglIYXNFdmVudHMSGy5yZWNrb24udjEuSGFzRXZlbnRzUmVxdWVzdBocLnJlY2tvbi52MS5IYXNFdmVudHNSZXNwb25zZSIPsoUcC3N0cmVhbS9yZWFkElQKCEdldEV2ZW50EhoucmVja29uLnYxLkdldEV2ZW50UmVxdWVzdBobLnJlY2tvbi52MS5HZXRFdmVudFJlc3BvbnNlIg+yhRwLc3RyZWFtL3JlYWQSVAoGRGVsZXRlEhgucmVja29uLnYxLkRlbGV0ZVJlcXVlc3QaGS5yZWNrb24udjEuRGVsZXRlUmVzcG9uc2UiFbKFHA1zdHJlYW0vZGVsZXRluIUcARJdCglUb21ic3RvbmUSGy5yZWNrb24udjEuVG9tYnN0b25lUmVxdWVzdBocLnJlY2tvbi52MS5Ub21ic3RvbmVSZXNwb25zZSIVsoUcDXN0cmVhbS9kZWxldGW4hRwBEloKCFRydW5jYXRlEhoucmVja29uLnYxLlRydW5jYXRlUmVxdWVzdBobLnJlY2tvbi52MS5UcnVuY2F0ZVJlc3BvbnNlIhWyhRwNc3RyZWFtL2RlbGV0ZbiFHAESTQoFRXJhc2USFy5yZWNrb24udjEuRXJhc2VSZXF1ZXN0GhgucmVja29uLnYxLkVyYXNlUmVzcG9uc2UiEbKFHAlrZXkvZXJhc2W4hRwBEk0KBVdhdGNoEhcucmVja29uLnYxLldhdGNoUmVxdWVzdBoYLnJlY2tvbi52MS5XYXRjaFJlc3BvbnNlIg+yhRwLc3RyZWFtL3JlYWQwAUI+Cg1kZXYucmVja29uLnYxQgxTdHJlYW1zUHJvdG9QAVodcmVja29uLmRldi9yZWNrb24vdjE7cmVja29udjFiBnByb3RvMw", [file_reckon_v1_event, file_reckon_v1_filter, file_reckon_v1_keys, file_reckon_v1_links, file_reckon_v1_rights, file_reckon_v1_schemas, file_reckon_v1_subscription]);
+  fileDesc("ChdyZWNrb24vdjEvc3RyZWFtcy5wcm90bxIJcmVja29uLnYxImgKDUFwcGVuZFJlcXVlc3QSKAoHYXBwZW5kcxgBIAMoCzIXLnJlY2tvbi52MS5TdHJlYW1BcHBlbmQSLQoJY29uZGl0aW9uGAIgASgLMhoucmVja29uLnYxLkFwcGVuZENvbmRpdGlvbiKUAQoPQXBwZW5kQ29uZGl0aW9uEh8KBXF1ZXJ5GAEgASgLMhAucmVja29uLnYxLlF1ZXJ5EhoKDWZyb21fcG9zaXRpb24YAyABKARIAIgBARIfCg5hZnRlcl9wb3NpdGlvbhgCIAEoBEICGAFIAYgBAUIQCg5fZnJvbV9wb3NpdGlvbkIRCg9fYWZ0ZXJfcG9zaXRpb24iZwoSQXBwZW5kQmF0Y2hSZXF1ZXN0EigKBmFwcGVuZBgBIAEoCzIYLnJlY2tvbi52MS5BcHBlbmRSZXF1ZXN0EhIKCnRpbWVvdXRfbXMYAiABKA0SEwoLdHJhY2VwYXJlbnQYAyABKAkihQEKE0FwcGVuZEJhdGNoUmVzcG9uc2USLQoIYXBwZW5kZWQYASABKAsyGS5yZWNrb24udjEuQXBwZW5kUmVzcG9uc2VIABIkCgZmYWlsZWQYAiABKAsyEi5yZWNrb24udjEuRmFpbHVyZUgAEg4KBmxlYWRlchgDIAEoCUIJCgdvdXRjb21lIjkKB0ZhaWx1cmUSDAoEY29kZRgBIAEoBRIPCgdtZXNzYWdlGAIgASgJEg8KB2RldGFpbHMYAyABKAwicwoMU3RyZWFtQXBwZW5kEhEKCXN0cmVhbV9pZBgBIAEoCRIrCgtleHBlY3RhdGlvbhgCIAEoCzIWLnJlY2tvbi52MS5FeHBlY3RhdGlvbhIjCgZldmVudHMYAyADKAsyEy5yZWNrb24udjEuTmV3RXZlbnQiQQoLRXhwZWN0YXRpb24SEQoHdmVyc2lvbhgBIAEoA0gAEhcKDXN0cmVhbV9leGlzdHMYAiABKAhIAEIGCgRraW5kIn0KDkFwcGVuZFJlc3BvbnNlEioKB3N0cmVhbXMYASADKAsyGS5yZWNrb24udjEuU3RyZWFtQXBwZW5kZWQSFgoOZmlyc3RfcG9zaXRpb24YAiABKAQSFQoNbGFzdF9wb3NpdGlvbhgDIAEoBBIQCghlcG9jaF91cxgEIAEoBCI5Cg5TdHJlYW1BcHBlbmRlZBIRCglzdHJlYW1faWQYASABKAkSFAoMbGFzdF92ZXJzaW9uGAIgASgEIlsKC0NvbnNpc3RlbmN5EhYKDGxpbmVhcml6YWJsZRgBIAEoCEgAEg8KBXN0YWxlGAIgASgISAASGwoRYXRfbGVhc3RfcG9zaXRpb24YAyABKARIAEIGCgRraW5kIlMKCFJlYWRGcm9tEgwKAmF0GAEgASgESAASDwoFc3RhcnQYAiABKAhIABINCgNlbmQYAyABKAhIABIRCgd0aW1lX3VzGAQgASgESABCBgoEa2luZCKiAgoLUmVhZFJlcXVlc3QSEQoJc3RyZWFtX2lkGAEgASgJEicKCWRpcmVjdGlvbhgCIAEoDjIULnJlY2tvbi52MS5EaXJlY3Rpb24SLQoKc3RhcnRfZnJvbRgDIAEoCzITLnJlY2tvbi52MS5SZWFkRnJvbVIEZnJvbRINCgVsaW1pdBgEIAEoBBIrCgtjb25zaXN0ZW5jeRgFIAEoCzIWLnJlY2tvbi52MS5Db25zaXN0ZW5jeRIVCghzaW5jZV91cxgGIAEoBEgAiAEBEhUKCHVudGlsX3VzGAcgASgESAGIAQESDgoGdXBjYXN0GAggASgIEhQKDHJldmlzaW9uc19vZhgJIAMoCUILCglfc2luY2VfdXNCCwoJX3VudGlsX3VzImsKDFJlYWRSZXNwb25zZRInCgZoZWFkZXIYASABKAsyFS5yZWNrb24udjEuUmVhZEhlYWRlckgAEicKBmV2ZW50cxgCIAEoCzIVLnJlY2tvbi52MS5FdmVudEJhdGNoSABCCQoHbWVzc2FnZSJ7CgpSZWFkSGVhZGVyEhUKDWZpcnN0X3ZlcnNpb24YASABKAMSFAoMbGFzdF92ZXJzaW9uGAIgASgDEikKB3JlbW92ZWQYBCABKAsyGC5yZWNrb24udjEuUmVtb3ZlZEV2ZW50cxIVCg1uZXh0X3Bvc2l0aW9uGAMgASgEIpcCCgpFdmVudEJhdGNoEiAKBmV2ZW50cxgBIAMoCzIQLnJlY2tvbi52MS5FdmVudBIyCg9maWx0ZXJfZmFpbHVyZXMYFCABKAsyGS5yZWNrb24udjEuRmlsdGVyRmFpbHVyZXMSEQoJb3ZlcnRha2VuGBUgASgIEhgKC2NvbnRpbnVlX2F0GBYgASgESACIAQESDQoFZG91YnQYFyABKAgSHQoQcmVtb3ZlZF9wb3NpdGlvbhgYIAEoBEgBiAEBEjMKEHVwY2FzdF9yZXZpc2lvbnMYGSADKAsyGS5yZWNrb24udjEuVXBjYXN0UmV2aXNpb25CDgoMX2NvbnRpbnVlX2F0QhMKEV9yZW1vdmVkX3Bvc2l0aW9uIjYKDlVwY2FzdFJldmlzaW9uEhIKCmV2ZW50X3R5cGUYASABKAkSEAoIcmV2aXNpb24YAiABKAkitwIKDlJlYWRBbGxSZXF1ZXN0EicKCWRpcmVjdGlvbhgBIAEoDjIULnJlY2tvbi52MS5EaXJlY3Rpb24SLQoKc3RhcnRfZnJvbRgCIAEoCzITLnJlY2tvbi52MS5SZWFkRnJvbVIEZnJvbRINCgVsaW1pdBgDIAEoBBIrCgtjb25zaXN0ZW5jeRgEIAEoCzIWLnJlY2tvbi52MS5Db25zaXN0ZW5jeRIWCg5pbmNsdWRlX3N5c3RlbRgFIAEoCBIVCghzaW5jZV91cxgGIAEoBEgAiAEBEhUKCHVudGlsX3VzGAcgASgESAGIAQESIQoGZmlsdGVyGAggASgLMhEucmVja29uLnYxLkZpbHRlchIOCgZ1cGNhc3QYCSABKAhCCwoJX3NpbmNlX3VzQgsKCV91bnRpbF91cyJxCg9SZWFkQWxsUmVzcG9uc2USKgoGaGVhZGVyGAEgASgLMhgucmVja29uLnYxLlJlYWRBbGxIZWFkZXJIABInCgZldmVudHMYAiABKAsyFS5yZWNrb24udjEuRXZlbnRCYXRjaEgAQgkKB21lc3NhZ2UiUQoNUmVhZEFsbEhlYWRlchIpCgdyZW1vdmVkGAIgASgLMhgucmVja29uLnYxLlJlbW92ZWRFdmVudHMSFQoNbmV4dF9wb3NpdGlvbhgBIAEoBCKWAgoMQ291bnRSZXF1ZXN0EhoKDWZyb21fcG9zaXRpb24YASABKARIAIgBARIYCgt0b19wb3NpdGlvbhgCIAEoBEgBiAEBEhUKCHNpbmNlX3VzGAMgASgESAKIAQESFQoIdW50aWxfdXMYBCABKARIA4gBARIhCgZmaWx0ZXIYBSABKAsyES5yZWNrb24udjEuRmlsdGVyEhYKDmluY2x1ZGVfc3lzdGVtGAYgASgIEisKC2NvbnNpc3RlbmN5GAcgASgLMhYucmVja29uLnYxLkNvbnNpc3RlbmN5QhAKDl9mcm9tX3Bvc2l0aW9uQg4KDF90b19wb3NpdGlvbkILCglfc2luY2VfdXNCCwoJX3VudGlsX3VzIs4BCg1Db3VudFJlc3BvbnNlEg4KBmV2ZW50cxgBIAEoBBIpCgdyZW1vdmVkGAMgASgLMhgucmVja29uLnYxLlJlbW92ZWRFdmVudHMSFQoNbmV4dF9wb3NpdGlvbhgCIAEoBBIyCg9maWx0ZXJfZmFpbHVyZXMYFCABKAsyGS5yZWNrb24udjEuRmlsdGVyRmFpbHVyZXMSGAoLY29udGludWVfYXQYFSABKARIAIgBARINCgVkb3VidBgWIAEoCEIOCgxfY29udGludWVfYXQilAIKCkFueVJlcXVlc3QSGgoNZnJvbV9wb3NpdGlvbhgBIAEoBEgAiAEBEhgKC3RvX3Bvc2l0aW9uGAIgASgESAGIAQESFQoIc2luY2VfdXMYAyABKARIAogBARIVCgh1bnRpbF91cxgEIAEoBEgDiAEBEiEKBmZpbHRlchgFIAEoCzIRLnJlY2tvbi52MS5GaWx0ZXISFgoOaW5jbHVkZV9zeXN0ZW0YBiABKAgSKwoLY29uc2lzdGVuY3kYByABKAsyFi5yZWNrb24udjEuQ29uc2lzdGVuY3lCEAoOX2Zyb21fcG9zaXRpb25CDgoMX3RvX3Bvc2l0aW9uQgsKCV9zaW5jZV91c0ILCglfdW50aWxfdXMi7QEKC0FueVJlc3BvbnNlEgsKA2FueRgBIAEoCBIVCghwb3NpdGlvbhgCIAEoBEgAiAEBEikKB3JlbW92ZWQYBCABKAsyGC5yZWNrb24udjEuUmVtb3ZlZEV2ZW50cxIVCg1uZXh0X3Bvc2l0aW9uGAMgASgEEjIKD2ZpbHRlcl9mYWlsdXJlcxgUIAEoCzIZLnJlY2tvbi52MS5GaWx0ZXJGYWlsdXJlcxIYCgtjb250aW51ZV9hdBgVIAEoBEgBiAEBEg0KBWRvdWJ0GBYgASgIQgsKCV9wb3NpdGlvbkIOCgxfY29udGludWVfYXQiLAoWQ2hlY2tFeHByZXNzaW9uUmVxdWVzdBISCgpleHByZXNzaW9uGAEgASgJIkoKF0NoZWNrRXhwcmVzc2lvblJlc3BvbnNlEgwKBHR5cGUYASABKAkSDgoGZmlsdGVyGAIgASgIEhEKCXZhcmlhYmxlcxgDIAMoCSJSChBHZXRTdHJlYW1SZXF1ZXN0EhEKCXN0cmVhbV9pZBgBIAEoCRIrCgtjb25zaXN0ZW5jeRgCIAEoCzIWLnJlY2tvbi52MS5Db25zaXN0ZW5jeSJ9ChFHZXRTdHJlYW1SZXNwb25zZRIlCgZzdHJlYW0YASABKAsyFS5yZWNrb24udjEuU3RyZWFtSW5mbxIqCghhcmNoaXZlZBgCIAMoCzIYLnJlY2tvbi52MS5BcmNoaXZlZFJhbmdlEhUKDWRlbGV0ZWRfYmVsb3cYAyABKAQiPAoNQXJjaGl2ZWRSYW5nZRIVCg1maXJzdF92ZXJzaW9uGAEgASgEEhQKDGxhc3RfdmVyc2lvbhgCIAEoBCLAAQoKU3RyZWFtSW5mbxIRCglzdHJlYW1faWQYASABKAkSDgoGZXhpc3RzGAIgASgIEhUKDWZpcnN0X3ZlcnNpb24YAyABKAMSFAoMbGFzdF92ZXJzaW9uGAQgASgDEg4KBmV2ZW50cxgFIAEoBBIWCg5maXJzdF9lcG9jaF91cxgGIAEoBBIVCg1sYXN0X2Vwb2NoX3VzGAcgASgEEg8KB2RlbGV0ZWQYCCABKAgSEgoKdG9tYnN0b25lZBgJIAEoCCLZAQoSTGlzdFN0cmVhbXNSZXF1ZXN0EhEKCXBhZ2Vfc2l6ZRgBIAEoDRISCgpwYWdlX3Rva2VuGAIgASgJEg4KBnByZWZpeBgDIAEoCRIWCg5pbmNsdWRlX3N5c3RlbRgEIAEoCBIrCgtjb25zaXN0ZW5jeRgFIAEoCzIWLnJlY2tvbi52MS5Db25zaXN0ZW5jeRIPCgdwYXR0ZXJuGAYgASgJEg4KBnN1ZmZpeBgHIAEoCRINCgVyZWdleBgIIAEoCRIXCg9pbmNsdWRlX2RlbGV0ZWQYCSABKAgiVgoTTGlzdFN0cmVhbXNSZXNwb25zZRImCgdzdHJlYW1zGAEgAygLMhUucmVja29uLnYxLlN0cmVhbUluZm8SFwoPbmV4dF9wYWdlX3Rva2VuGAIgASgJImMKEFZlcnNpb25BdFJlcXVlc3QSEQoJc3RyZWFtX2lkGAEgASgJEg8KB3RpbWVfdXMYAiABKAQSKwoLY29uc2lzdGVuY3kYAyABKAsyFi5yZWNrb24udjEuQ29uc2lzdGVuY3kiTwoRVmVyc2lvbkF0UmVzcG9uc2USKQoHcmVtb3ZlZBgCIAEoCzIYLnJlY2tvbi52MS5SZW1vdmVkRXZlbnRzEg8KB3ZlcnNpb24YASABKAMiVwoQSGFzRXZlbnRzUmVxdWVzdBIrCgtjb25zaXN0ZW5jeRgBIAEoCzIWLnJlY2tvbi52MS5Db25zaXN0ZW5jeRIWCg5pbmNsdWRlX3N5c3RlbRgCIAEoCCInChFIYXNFdmVudHNSZXNwb25zZRISCgpoYXNfZXZlbnRzGAEgASgIIlAKD0dldEV2ZW50UmVxdWVzdBIQCghldmVudF9pZBgBIAEoCRIrCgtjb25zaXN0ZW5jeRgCIAEoCzIWLnJlY2tvbi52MS5Db25zaXN0ZW5jeSIzChBHZXRFdmVudFJlc3BvbnNlEh8KBWV2ZW50GAEgASgLMhAucmVja29uLnYxLkV2ZW50Ik8KDURlbGV0ZVJlcXVlc3QSEQoJc3RyZWFtX2lkGAEgASgJEisKC2V4cGVjdGF0aW9uGAIgASgLMhYucmVja29uLnYxLkV4cGVjdGF0aW9uIkoKDkRlbGV0ZVJlc3BvbnNlEhQKDGxhc3RfdmVyc2lvbhgBIAEoAxIQCghwb3NpdGlvbhgCIAEoBBIQCghhcmNoaXZlcxgDIAEoBCJSChBUb21ic3RvbmVSZXF1ZXN0EhEKCXN0cmVhbV9pZBgBIAEoCRIrCgtleHBlY3RhdGlvbhgCIAEoCzIWLnJlY2tvbi52MS5FeHBlY3RhdGlvbiI7ChFUb21ic3RvbmVSZXNwb25zZRIUCgxsYXN0X3ZlcnNpb24YASABKAMSEAoIcG9zaXRpb24YAiABKAQiaQoPVHJ1bmNhdGVSZXF1ZXN0EhEKCXN0cmVhbV9pZBgBIAEoCRIWCg5iZWZvcmVfdmVyc2lvbhgCIAEoBBIrCgtleHBlY3RhdGlvbhgDIAEoCzIWLnJlY2tvbi52MS5FeHBlY3RhdGlvbiJRChBUcnVuY2F0ZVJlc3BvbnNlEhUKDWZpcnN0X3ZlcnNpb24YASABKAQSFAoMbGFzdF92ZXJzaW9uGAIgASgDEhAKCHBvc2l0aW9uGAMgASgEIqcBCgxXYXRjaFJlcXVlc3QSJAoIZmVhdHVyZXMYASADKA4yEi5yZWNrb24udjEuRmVhdHVyZRIaCg1mcm9tX3Bvc2l0aW9uGAIgASgESACIAQESFgoOaW5jbHVkZV9zeXN0ZW0YAyABKAgSKwoLY29uc2lzdGVuY3kYBCABKAsyFi5yZWNrb24udjEuQ29uc2lzdGVuY3lCEAoOX2Zyb21fcG9zaXRpb24ikwEKDVdhdGNoUmVzcG9uc2USKAoGaGVhZGVyGAEgASgLMhYucmVja29uLnYxLldhdGNoSGVhZGVySAASIwoGbm90aWNlGAIgASgLMhEucmVja29uLnYxLk5vdGljZUgAEigKCWNhdWdodF91cBgDIAEoCzITLnJlY2tvbi52MS5DYXVnaHRVcEgAQgkKB21lc3NhZ2UiJAoLV2F0Y2hIZWFkZXISFQoNZnJvbV9wb3NpdGlvbhgBIAEoBCJVCghDYXVnaHRVcBIVCg1uZXh0X3Bvc2l0aW9uGAEgASgEEjIKD2ZpbHRlcl9mYWlsdXJlcxgUIAEoCzIZLnJlY2tvbi52MS5GaWx0ZXJGYWlsdXJlcyL3AgoGTm90aWNlEhAKCHBvc2l0aW9uGAEgASgEEhAKCGVwb2NoX3VzGAIgASgEEiMKB2ZlYXR1cmUYAyABKA4yEi5yZWNrb24udjEuRmVhdHVyZRIhCgZjaGFuZ2UYBCABKA4yES5yZWNrb24udjEuQ2hhbmdlEiUKBnN0cmVhbRgFIAEoCzIVLnJlY2tvbi52MS5TdHJlYW1JbmZvEjcKDHN1YnNjcmlwdGlvbhgGIAEoCzIhLnJlY2tvbi52MS5TdWJzY3JpcHRpb25EZWZpbml0aW9uEi4KCXNuYXBzaG90cxgHIAEoCzIbLnJlY2tvbi52MS5DaGFuZ2VkU25hcHNob3RzEigKCXNjYXZlbmdlZBgIIAMoCzIVLnJlY2tvbi52MS5TdHJlYW1JbmZvEiQKBGxpbmsYCSABKAsyFi5yZWNrb24udjEuQ2hhbmdlZExpbmsSIQoGc2NoZW1hGAogASgLMhEucmVja29uLnYxLlNjaGVtYSJNCgtDaGFuZ2VkTGluaxItCgpkZWZpbml0aW9uGAEgASgLMhkucmVja29uLnYxLkxpbmtEZWZpbml0aW9uEg8KB3N0YXJ0ZWQYAiABKAgiNwoQQ2hhbmdlZFNuYXBzaG90cxIRCglzdHJlYW1faWQYASABKAkSEAoIdmVyc2lvbnMYAiADKAQqVQoJRGlyZWN0aW9uEhkKFURJUkVDVElPTl9VTlNQRUNJRklFRBAAEhUKEURJUkVDVElPTl9GT1JXQVJEEAESFgoSRElSRUNUSU9OX0JBQ0tXQVJEEAIqkQEKB0ZlYXR1cmUSFwoTRkVBVFVSRV9VTlNQRUNJRklFRBAAEhMKD0ZFQVRVUkVfU1RSRUFNUxABEhkKFUZFQVRVUkVfU1VCU0NSSVBUSU9OUxACEhUKEUZFQVRVUkVfU05BUFNIT1RTEAMSEQoNRkVBVFVSRV9MSU5LUxAEEhMKD0ZFQVRVUkVfU0NIRU1BUxAFKnMKBkNoYW5nZRIWChJDSEFOR0VfVU5TUEVDSUZJRUQQABISCg5DSEFOR0VfQ1JFQVRFRBABEhIKDkNIQU5HRV9VUERBVEVEEAISEgoOQ0hBTkdFX0RFTEVURUQQAxIVChFDSEFOR0VfVE9NQlNUT05FRBAEMsoLCgdTdHJlYW1zElAKBkFwcGVuZBIYLnJlY2tvbi52MS5BcHBlbmRSZXF1ZXN0GhkucmVja29uLnYxLkFwcGVuZFJlc3BvbnNlIhGyhRwNc3RyZWFtL2FwcGVuZBJjCgtBcHBlbmRCYXRjaBIdLnJlY2tvbi52MS5BcHBlbmRCYXRjaFJlcXVlc3QaHi5yZWNrb24udjEuQXBwZW5kQmF0Y2hSZXNwb25zZSIRsoUcDXN0cmVhbS9hcHBlbmQoATABEkoKBFJlYWQSFi5yZWNrb24udjEuUmVhZFJlcXVlc3QaFy5yZWNrb24udjEuUmVhZFJlc3BvbnNlIg+yhRwLc3RyZWFtL3JlYWQwARJTCgdSZWFkQWxsEhkucmVja29uLnYxLlJlYWRBbGxSZXF1ZXN0GhoucmVja29uLnYxLlJlYWRBbGxSZXNwb25zZSIPsoUcC3N0cmVhbS9yZWFkMAESSwoFQ291bnQSFy5yZWNrb24udjEuQ291bnRSZXF1ZXN0GhgucmVja29uLnYxLkNvdW50UmVzcG9uc2UiD7KFHAtzdHJlYW0vcmVhZBJFCgNBbnkSFS5yZWNrb24udjEuQW55UmVxdWVzdBoWLnJlY2tvbi52MS5BbnlSZXNwb25zZSIPsoUcC3N0cmVhbS9yZWFkEmQKD0NoZWNrRXhwcmVzc2lvbhIhLnJlY2tvbi52MS5DaGVja0V4cHJlc3Npb25SZXF1ZXN0GiIucmVja29uLnYxLkNoZWNrRXhwcmVzc2lvblJlc3BvbnNlIgqyhRwGY2FsbGVyElcKCUdldFN0cmVhbRIbLnJlY2tvbi52MS5HZXRTdHJlYW1SZXF1ZXN0GhwucmVja29uLnYxLkdldFN0cmVhbVJlc3BvbnNlIg+yhRwLc3RyZWFtL3JlYWQSXQoLTGlzdFN0cmVhbXMSHS5yZWNrb24udjEuTGlzdFN0cmVhbXNSZXF1ZXN0Gh4ucmVja29uLnYxLkxpc3RTdHJlYW1zUmVzcG9uc2UiD7KFHAtzdHJlYW0vcmVhZBJXCglWZXJzaW9uQXQSGy5yZWNrb24udjEuVmVyc2lvbkF0UmVxdWVzdBocLnJlY2tvbi52MS5WZXJzaW9uQXRSZXNwb25zZSIPsoUcC3N0cmVhbS9yZWFkElcKCUhhc0V2ZW50cxIbLnJlY2tvbi52MS5IYXNFdmVudHNSZXF1ZXN0GhwucmVja29uLnYxLkhhc0V2ZW50c1Jlc3BvbnNlIg+yhRwLc3RyZWFtL3JlYWQSVAoIR2V0RXZlbnQSGi5yZWNrb24udjEuR2V0RXZlbnRSZXF1ZXN0GhsucmVja29uLnYxLkdldEV2ZW50UmVzcG9uc2UiD7KFHAtzdHJlYW0vcmVhZBJUCgZEZWxldGUSGC5yZWNrb24udjEuRGVsZXRlUmVxdWVzdBoZLnJlY2tvbi52MS5EZWxldGVSZXNwb25zZSIVsoUcDXN0cmVhbS9kZWxldGW4hRwBEl0KCVRvbWJzdG9uZRIbLnJlY2tvbi52MS5Ub21ic3RvbmVSZXF1ZXN0GhwucmVja29uLnYxLlRvbWJzdG9uZVJlc3BvbnNlIhWyhRwNc3RyZWFtL2RlbGV0ZbiFHAESWgoIVHJ1bmNhdGUSGi5yZWNrb24udjEuVHJ1bmNhdGVSZXF1ZXN0GhsucmVja29uLnYxLlRydW5jYXRlUmVzcG9uc2UiFbKFHA1zdHJlYW0vZGVsZXRluIUcARJNCgVFcmFzZRIXLnJlY2tvbi52MS5FcmFzZVJlcXVlc3QaGC5yZWNrb24udjEuRXJhc2VSZXNwb25zZSIRsoUcCWtleS9lcmFzZbiFHAESTQoFV2F0Y2gSFy5yZWNrb24udjEuV2F0Y2hSZXF1ZXN0GhgucmVja29uLnYxLldhdGNoUmVzcG9uc2UiD7KFHAtzdHJlYW0vcmVhZDABQj4KDWRldi5yZWNrb24udjFCDFN0cmVhbXNQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z", [file_reckon_v1_event, file_reckon_v1_filter, file_reckon_v1_keys, file_reckon_v1_links, file_reckon_v1_rights, file_reckon_v1_schemas, file_reckon_v1_subscription]);
 
 /**
  * @generated from message reckon.v1.AppendRequest
@@ -455,6 +455,14 @@ export type ReadRequest = Message<"reckon.v1.ReadRequest"> & {
    * @generated from field: bool upcast = 8;
    */
   upcast: boolean;
+
+  /**
+   * Needs `upcast`. The first batch also has the `upcast_revisions` of these event types, even if it has no events.
+   * `$all` names one revision for all types. At most 10,000.
+   *
+   * @generated from field: repeated string revisions_of = 9;
+   */
+  revisionsOf: string[];
 };
 
 /**
@@ -579,6 +587,13 @@ export type EventBatch = Message<"reckon.v1.EventBatch"> & {
    * @generated from field: optional uint64 removed_position = 24;
    */
   removedPosition?: bigint | undefined;
+
+  /**
+   * Only in `Read` with `upcast`: one for each type of the events. Nodes before version 0.2.5 send none.
+   *
+   * @generated from field: repeated reckon.v1.UpcastRevision upcast_revisions = 25;
+   */
+  upcastRevisions: UpcastRevision[];
 };
 
 /**
@@ -587,6 +602,33 @@ export type EventBatch = Message<"reckon.v1.EventBatch"> & {
  */
 export const EventBatchSchema: GenMessage<EventBatch> = /*@__PURE__*/
   messageDesc(file_reckon_v1_streams, 14);
+
+/**
+ * Identifies the upcasts that a read applies to an event type. A state that was folded from such events stays valid
+ * while the revision is the same.
+ *
+ * @generated from message reckon.v1.UpcastRevision
+ */
+export type UpcastRevision = Message<"reckon.v1.UpcastRevision"> & {
+  /**
+   * @generated from field: string event_type = 1;
+   */
+  eventType: string;
+
+  /**
+   * Depends only on the current version and the steps. Empty: the type has no version above 1.
+   *
+   * @generated from field: string revision = 2;
+   */
+  revision: string;
+};
+
+/**
+ * Describes the message reckon.v1.UpcastRevision.
+ * Use `create(UpcastRevisionSchema)` to create a new message.
+ */
+export const UpcastRevisionSchema: GenMessage<UpcastRevision> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_streams, 15);
 
 /**
  * @generated from message reckon.v1.ReadAllRequest
@@ -653,7 +695,7 @@ export type ReadAllRequest = Message<"reckon.v1.ReadAllRequest"> & {
  * Use `create(ReadAllRequestSchema)` to create a new message.
  */
 export const ReadAllRequestSchema: GenMessage<ReadAllRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 15);
+  messageDesc(file_reckon_v1_streams, 16);
 
 /**
  * @generated from message reckon.v1.ReadAllResponse
@@ -682,7 +724,7 @@ export type ReadAllResponse = Message<"reckon.v1.ReadAllResponse"> & {
  * Use `create(ReadAllResponseSchema)` to create a new message.
  */
 export const ReadAllResponseSchema: GenMessage<ReadAllResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 16);
+  messageDesc(file_reckon_v1_streams, 17);
 
 /**
  * @generated from message reckon.v1.ReadAllHeader
@@ -708,7 +750,7 @@ export type ReadAllHeader = Message<"reckon.v1.ReadAllHeader"> & {
  * Use `create(ReadAllHeaderSchema)` to create a new message.
  */
 export const ReadAllHeaderSchema: GenMessage<ReadAllHeader> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 17);
+  messageDesc(file_reckon_v1_streams, 18);
 
 /**
  * @generated from message reckon.v1.CountRequest
@@ -759,7 +801,7 @@ export type CountRequest = Message<"reckon.v1.CountRequest"> & {
  * Use `create(CountRequestSchema)` to create a new message.
  */
 export const CountRequestSchema: GenMessage<CountRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 18);
+  messageDesc(file_reckon_v1_streams, 19);
 
 /**
  * @generated from message reckon.v1.CountResponse
@@ -813,7 +855,7 @@ export type CountResponse = Message<"reckon.v1.CountResponse"> & {
  * Use `create(CountResponseSchema)` to create a new message.
  */
 export const CountResponseSchema: GenMessage<CountResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 19);
+  messageDesc(file_reckon_v1_streams, 20);
 
 /**
  * The fields have the same meaning as in CountRequest.
@@ -862,7 +904,7 @@ export type AnyRequest = Message<"reckon.v1.AnyRequest"> & {
  * Use `create(AnyRequestSchema)` to create a new message.
  */
 export const AnyRequestSchema: GenMessage<AnyRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 20);
+  messageDesc(file_reckon_v1_streams, 21);
 
 /**
  * @generated from message reckon.v1.AnyResponse
@@ -921,7 +963,7 @@ export type AnyResponse = Message<"reckon.v1.AnyResponse"> & {
  * Use `create(AnyResponseSchema)` to create a new message.
  */
 export const AnyResponseSchema: GenMessage<AnyResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 21);
+  messageDesc(file_reckon_v1_streams, 22);
 
 /**
  * @generated from message reckon.v1.CheckExpressionRequest
@@ -938,7 +980,7 @@ export type CheckExpressionRequest = Message<"reckon.v1.CheckExpressionRequest">
  * Use `create(CheckExpressionRequestSchema)` to create a new message.
  */
 export const CheckExpressionRequestSchema: GenMessage<CheckExpressionRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 22);
+  messageDesc(file_reckon_v1_streams, 23);
 
 /**
  * @generated from message reckon.v1.CheckExpressionResponse
@@ -972,7 +1014,7 @@ export type CheckExpressionResponse = Message<"reckon.v1.CheckExpressionResponse
  * Use `create(CheckExpressionResponseSchema)` to create a new message.
  */
 export const CheckExpressionResponseSchema: GenMessage<CheckExpressionResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 23);
+  messageDesc(file_reckon_v1_streams, 24);
 
 /**
  * @generated from message reckon.v1.GetStreamRequest
@@ -994,7 +1036,7 @@ export type GetStreamRequest = Message<"reckon.v1.GetStreamRequest"> & {
  * Use `create(GetStreamRequestSchema)` to create a new message.
  */
 export const GetStreamRequestSchema: GenMessage<GetStreamRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 24);
+  messageDesc(file_reckon_v1_streams, 25);
 
 /**
  * @generated from message reckon.v1.GetStreamResponse
@@ -1025,7 +1067,7 @@ export type GetStreamResponse = Message<"reckon.v1.GetStreamResponse"> & {
  * Use `create(GetStreamResponseSchema)` to create a new message.
  */
 export const GetStreamResponseSchema: GenMessage<GetStreamResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 25);
+  messageDesc(file_reckon_v1_streams, 26);
 
 /**
  * Archived versions without a gap.
@@ -1049,7 +1091,7 @@ export type ArchivedRange = Message<"reckon.v1.ArchivedRange"> & {
  * Use `create(ArchivedRangeSchema)` to create a new message.
  */
 export const ArchivedRangeSchema: GenMessage<ArchivedRange> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 26);
+  messageDesc(file_reckon_v1_streams, 27);
 
 /**
  * @generated from message reckon.v1.StreamInfo
@@ -1123,7 +1165,7 @@ export type StreamInfo = Message<"reckon.v1.StreamInfo"> & {
  * Use `create(StreamInfoSchema)` to create a new message.
  */
 export const StreamInfoSchema: GenMessage<StreamInfo> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 27);
+  messageDesc(file_reckon_v1_streams, 28);
 
 /**
  * @generated from message reckon.v1.ListStreamsRequest
@@ -1193,7 +1235,7 @@ export type ListStreamsRequest = Message<"reckon.v1.ListStreamsRequest"> & {
  * Use `create(ListStreamsRequestSchema)` to create a new message.
  */
 export const ListStreamsRequestSchema: GenMessage<ListStreamsRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 28);
+  messageDesc(file_reckon_v1_streams, 29);
 
 /**
  * @generated from message reckon.v1.ListStreamsResponse
@@ -1219,7 +1261,7 @@ export type ListStreamsResponse = Message<"reckon.v1.ListStreamsResponse"> & {
  * Use `create(ListStreamsResponseSchema)` to create a new message.
  */
 export const ListStreamsResponseSchema: GenMessage<ListStreamsResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 29);
+  messageDesc(file_reckon_v1_streams, 30);
 
 /**
  * @generated from message reckon.v1.VersionAtRequest
@@ -1248,7 +1290,7 @@ export type VersionAtRequest = Message<"reckon.v1.VersionAtRequest"> & {
  * Use `create(VersionAtRequestSchema)` to create a new message.
  */
 export const VersionAtRequestSchema: GenMessage<VersionAtRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 30);
+  messageDesc(file_reckon_v1_streams, 31);
 
 /**
  * @generated from message reckon.v1.VersionAtResponse
@@ -1274,7 +1316,7 @@ export type VersionAtResponse = Message<"reckon.v1.VersionAtResponse"> & {
  * Use `create(VersionAtResponseSchema)` to create a new message.
  */
 export const VersionAtResponseSchema: GenMessage<VersionAtResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 31);
+  messageDesc(file_reckon_v1_streams, 32);
 
 /**
  * @generated from message reckon.v1.HasEventsRequest
@@ -1298,7 +1340,7 @@ export type HasEventsRequest = Message<"reckon.v1.HasEventsRequest"> & {
  * Use `create(HasEventsRequestSchema)` to create a new message.
  */
 export const HasEventsRequestSchema: GenMessage<HasEventsRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 32);
+  messageDesc(file_reckon_v1_streams, 33);
 
 /**
  * @generated from message reckon.v1.HasEventsResponse
@@ -1317,7 +1359,7 @@ export type HasEventsResponse = Message<"reckon.v1.HasEventsResponse"> & {
  * Use `create(HasEventsResponseSchema)` to create a new message.
  */
 export const HasEventsResponseSchema: GenMessage<HasEventsResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 33);
+  messageDesc(file_reckon_v1_streams, 34);
 
 /**
  * @generated from message reckon.v1.GetEventRequest
@@ -1339,7 +1381,7 @@ export type GetEventRequest = Message<"reckon.v1.GetEventRequest"> & {
  * Use `create(GetEventRequestSchema)` to create a new message.
  */
 export const GetEventRequestSchema: GenMessage<GetEventRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 34);
+  messageDesc(file_reckon_v1_streams, 35);
 
 /**
  * @generated from message reckon.v1.GetEventResponse
@@ -1356,7 +1398,7 @@ export type GetEventResponse = Message<"reckon.v1.GetEventResponse"> & {
  * Use `create(GetEventResponseSchema)` to create a new message.
  */
 export const GetEventResponseSchema: GenMessage<GetEventResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 35);
+  messageDesc(file_reckon_v1_streams, 36);
 
 /**
  * @generated from message reckon.v1.DeleteRequest
@@ -1380,7 +1422,7 @@ export type DeleteRequest = Message<"reckon.v1.DeleteRequest"> & {
  * Use `create(DeleteRequestSchema)` to create a new message.
  */
 export const DeleteRequestSchema: GenMessage<DeleteRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 36);
+  messageDesc(file_reckon_v1_streams, 37);
 
 /**
  * @generated from message reckon.v1.DeleteResponse
@@ -1412,7 +1454,7 @@ export type DeleteResponse = Message<"reckon.v1.DeleteResponse"> & {
  * Use `create(DeleteResponseSchema)` to create a new message.
  */
 export const DeleteResponseSchema: GenMessage<DeleteResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 37);
+  messageDesc(file_reckon_v1_streams, 38);
 
 /**
  * @generated from message reckon.v1.TombstoneRequest
@@ -1436,7 +1478,7 @@ export type TombstoneRequest = Message<"reckon.v1.TombstoneRequest"> & {
  * Use `create(TombstoneRequestSchema)` to create a new message.
  */
 export const TombstoneRequestSchema: GenMessage<TombstoneRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 38);
+  messageDesc(file_reckon_v1_streams, 39);
 
 /**
  * @generated from message reckon.v1.TombstoneResponse
@@ -1462,7 +1504,7 @@ export type TombstoneResponse = Message<"reckon.v1.TombstoneResponse"> & {
  * Use `create(TombstoneResponseSchema)` to create a new message.
  */
 export const TombstoneResponseSchema: GenMessage<TombstoneResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 39);
+  messageDesc(file_reckon_v1_streams, 40);
 
 /**
  * @generated from message reckon.v1.TruncateRequest
@@ -1493,7 +1535,7 @@ export type TruncateRequest = Message<"reckon.v1.TruncateRequest"> & {
  * Use `create(TruncateRequestSchema)` to create a new message.
  */
 export const TruncateRequestSchema: GenMessage<TruncateRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 40);
+  messageDesc(file_reckon_v1_streams, 41);
 
 /**
  * @generated from message reckon.v1.TruncateResponse
@@ -1525,7 +1567,7 @@ export type TruncateResponse = Message<"reckon.v1.TruncateResponse"> & {
  * Use `create(TruncateResponseSchema)` to create a new message.
  */
 export const TruncateResponseSchema: GenMessage<TruncateResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 41);
+  messageDesc(file_reckon_v1_streams, 42);
 
 /**
  * @generated from message reckon.v1.WatchRequest
@@ -1563,7 +1605,7 @@ export type WatchRequest = Message<"reckon.v1.WatchRequest"> & {
  * Use `create(WatchRequestSchema)` to create a new message.
  */
 export const WatchRequestSchema: GenMessage<WatchRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 42);
+  messageDesc(file_reckon_v1_streams, 43);
 
 /**
  * @generated from message reckon.v1.WatchResponse
@@ -1602,7 +1644,7 @@ export type WatchResponse = Message<"reckon.v1.WatchResponse"> & {
  * Use `create(WatchResponseSchema)` to create a new message.
  */
 export const WatchResponseSchema: GenMessage<WatchResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 43);
+  messageDesc(file_reckon_v1_streams, 44);
 
 /**
  * @generated from message reckon.v1.WatchHeader
@@ -1621,7 +1663,7 @@ export type WatchHeader = Message<"reckon.v1.WatchHeader"> & {
  * Use `create(WatchHeaderSchema)` to create a new message.
  */
 export const WatchHeaderSchema: GenMessage<WatchHeader> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 44);
+  messageDesc(file_reckon_v1_streams, 45);
 
 /**
  * A silent stream repeats it at least once a minute, so that load balancers keep the stream open. If it was not the last
@@ -1650,7 +1692,7 @@ export type CaughtUp = Message<"reckon.v1.CaughtUp"> & {
  * Use `create(CaughtUpSchema)` to create a new message.
  */
 export const CaughtUpSchema: GenMessage<CaughtUp> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 45);
+  messageDesc(file_reckon_v1_streams, 46);
 
 /**
  * A change of a stream, a subscription, snapshots, a link or a schema.
@@ -1729,7 +1771,7 @@ export type Notice = Message<"reckon.v1.Notice"> & {
  * Use `create(NoticeSchema)` to create a new message.
  */
 export const NoticeSchema: GenMessage<Notice> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 46);
+  messageDesc(file_reckon_v1_streams, 47);
 
 /**
  * @generated from message reckon.v1.ChangedLink
@@ -1753,7 +1795,7 @@ export type ChangedLink = Message<"reckon.v1.ChangedLink"> & {
  * Use `create(ChangedLinkSchema)` to create a new message.
  */
 export const ChangedLinkSchema: GenMessage<ChangedLink> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 47);
+  messageDesc(file_reckon_v1_streams, 48);
 
 /**
  * Snapshots of one stream. There is no notice when `keep` or the deletion of the stream deletes snapshots, and that of
@@ -1778,7 +1820,7 @@ export type ChangedSnapshots = Message<"reckon.v1.ChangedSnapshots"> & {
  * Use `create(ChangedSnapshotsSchema)` to create a new message.
  */
 export const ChangedSnapshotsSchema: GenMessage<ChangedSnapshots> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_streams, 48);
+  messageDesc(file_reckon_v1_streams, 49);
 
 /**
  * @generated from enum reckon.v1.Direction

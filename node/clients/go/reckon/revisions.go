@@ -1,0 +1,126 @@
+package reckon
+
+import (
+	"maps"
+	"sync"
+
+	"reckon.dev/reckon.git/node/clients/go/reckonv1"
+)
+
+// revisions says which upcasts a state was folded with, by event type. Empty text: its events were not converted.
+// Nil: unknown.
+type revisions map[string]*string
+
+// allTypes stands for the types of a state that [Decide] has not folded.
+const allTypes = "$all"
+
+func unrecorded() revisions { return revisions{allTypes: new("")} }
+
+// mismatchError says why a snapshot has another state than its events would give.
+type mismatchError string
+
+func (e mismatchError) Error() string { return string(e) }
+
+// uncheckedError says why it may have another state.
+type uncheckedError string
+
+func (e uncheckedError) Error() string { return string(e) }
+
+// readRevisions are the revisions of one read.
+type readRevisions struct {
+	upcast   bool
+	reported revisions
+	// hasChanged is true if a continued read has met other upcasts.
+	hasChanged bool
+}
+
+func (r *readRevisions) report(batch *reckonv1.EventBatch) {
+	for _, it := range batch.GetUpcastRevisions() {
+		if known := r.reported[it.EventType]; known != nil && *known != it.Revision {
+			r.hasChanged = true
+		}
+		r.reported[it.EventType] = &it.Revision
+	}
+}
+
+func (r *readRevisions) get(eventType string) *string {
+	if r.upcast {
+		return r.reported[eventType]
+	}
+	return new("")
+}
+
+// compare returns a mismatchError, an uncheckedError or nil for the revisions of a snapshot.
+func (r *readRevisions) compare(saved revisions) (doubt error) {
+	for eventType, revision := range saved {
+		switch current := r.get(eventType); {
+		case current == nil:
+			doubt = uncheckedError("nodes before version 0.2.5 do not report their upcasts")
+		case isSameRevision(revision, current):
+		case revision == nil || eventType == allTypes:
+			doubt = uncheckedError("it does not record the upcasts that it was folded with; SnapshotEvery does")
+		default:
+			return mismatchError("it was folded with other upcasts of " + eventType)
+		}
+	}
+	return doubt
+}
+
+// include adds a type to the revisions of a state.
+func (r *readRevisions) include(state revisions, eventType string) {
+	if state[eventType] == nil {
+		state[eventType] = r.get(eventType)
+	}
+}
+
+func isSameRevision(one, other *string) bool { return one != nil && other != nil && *one == *other }
+
+// recentFolds are the revisions of a client's latest decisions, for [Client.SaveSnapshot].
+type recentFolds struct {
+	lock sync.Mutex
+	// A full newer generation replaces the older one.
+	newer, older map[foldKey]revisions
+}
+
+type foldKey struct {
+	stream  string
+	version uint64
+	// isAppended is true if the version includes new events, which the application may fold itself.
+	isAppended bool
+}
+
+func (f *recentFolds) add(key foldKey, folded revisions) {
+	f.lock.Lock()
+	defer f.lock.Unlock()
+	merged := maps.Clone(folded)
+	for eventType, earlier := range f.get(key) {
+		// The application may save the state of either decision.
+		if revision, isFolded := folded[eventType]; isFolded && !isSameRevision(earlier, revision) {
+			earlier = nil
+		}
+		merged[eventType] = earlier
+	}
+	if f.newer == nil || len(f.newer) >= foldsRemembered {
+		f.older = f.newer
+		f.newer = map[foldKey]revisions{}
+	}
+	f.newer[key] = merged
+}
+
+func (f *recentFolds) find(stream string, version uint64) revisions {
+	f.lock.Lock()
+	defer f.lock.Unlock()
+	for _, isAppended := range []bool{false, true} {
+		if found := f.get(foldKey{stream, version, isAppended}); len(found) > 0 {
+			return found
+		}
+	}
+	return unrecorded()
+}
+
+func (f *recentFolds) get(key foldKey) revisions {
+	if found, isNew := f.newer[key]; isNew {
+		return found
+	}
+	return f.older[key]
+}

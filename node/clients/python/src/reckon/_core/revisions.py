@@ -1,0 +1,83 @@
+"""Which upcasts a state was folded with."""
+
+import threading
+from collections.abc import Iterable
+from dataclasses import dataclass, field
+
+from reckon.v1.streams_pb2 import UpcastRevision
+
+from . import limits
+
+Revisions = dict[str, str | None]
+"""By event type. Empty text: its events were not converted. None: unknown."""
+
+ALL_TYPES = "$all"
+"""Stands for the types of a state that `decide` has not folded."""
+
+
+class MismatchError(Exception):
+    """A snapshot has another state than its events would give."""
+
+
+class UncheckedError(MismatchError):
+    """It may have another state."""
+
+
+@dataclass
+class ReadRevisions:
+    """The revisions of one read."""
+
+    upcast: bool
+    # A continued read has met other upcasts.
+    has_changed: bool = False
+    _reported: dict[str, str] = field(default_factory=dict)
+
+    def report(self, revisions: Iterable[UpcastRevision]) -> None:
+        for it in revisions:
+            self.has_changed |= self._reported.setdefault(it.event_type, it.revision) != it.revision
+
+    def get(self, event_type: str) -> str | None:
+        return self._reported.get(event_type) if self.upcast else ""
+
+    def compare(self, saved: Revisions) -> str | None:
+        """Raises if a snapshot was folded with other upcasts. Returns the cause if that is unknown."""
+        doubt = None
+        for event_type, revision in saved.items():
+            current = self.get(event_type)
+            if current is None:
+                doubt = "nodes before version 0.2.5 do not report their upcasts"
+            elif current != revision and (revision is None or event_type == ALL_TYPES):
+                doubt = "it does not record the upcasts that it was folded with; snapshot_every does"
+            elif current != revision:
+                raise MismatchError(f"it was folded with other upcasts of {event_type}")
+        return doubt
+
+    def select(self, types: Iterable[str], saved: Revisions) -> Revisions:
+        """Returns the revisions of a state that continues a snapshot with events of these types."""
+        selected = {**dict.fromkeys(types), **saved}
+        return {name: known if (it := self.get(name)) is None else it for name, known in selected.items()}
+
+
+class RecentFolds:
+    """The revisions of a client's latest decisions, for `save_snapshot`."""
+
+    def __init__(self) -> None:
+        self._folds: dict[tuple[str, int, bool], Revisions] = {}
+        self._lock = threading.Lock()
+
+    def add(self, stream: str, version: int, revisions: Revisions, *, is_appended: bool = False) -> None:
+        """`is_appended`: the version includes new events, which the application may fold itself."""
+        key = (stream, version, is_appended)
+        with self._lock:
+            merged = dict(self._folds.pop(key, {}))
+            for name, revision in revisions.items():
+                # The application may save the state of either decision.
+                merged[name] = revision if merged.get(name, revision) == revision else None
+            self._folds[key] = merged
+            if len(self._folds) > limits.FOLDS_REMEMBERED:
+                del self._folds[next(iter(self._folds))]
+
+    def find(self, stream: str, version: int) -> Revisions:
+        with self._lock:
+            found = self._folds.get((stream, version, False)) or self._folds.get((stream, version, True))
+        return found or {ALL_TYPES: ""}

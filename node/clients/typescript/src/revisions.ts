@@ -1,0 +1,92 @@
+// Which upcasts a state was folded with.
+
+import type { Connection } from "./connection.js";
+import type * as v1 from "./gen/v1.js";
+import { FOLDS_REMEMBERED } from "./limits.js";
+
+/** By event type. Empty text: its events were not converted. Null: unknown. */
+export type Revisions = ReadonlyMap<string, string | null>;
+
+/** Stands for the types of a state that `decide` has not folded. */
+export const ALL_TYPES = "$all";
+export const UNRECORDED: Revisions = new Map([[ALL_TYPES, ""]]);
+
+/** A snapshot has another state than its events would give. */
+export class MismatchError extends Error {}
+/** It may have another state. */
+export class UncheckedError extends Error {}
+
+/** The revisions of one read, which continues a snapshot with the revisions `saved`. */
+export class ReadRevisions {
+  /** A continued read has met other upcasts. */
+  hasChanged = false;
+  readonly #reported = new Map<string, string>();
+
+  constructor(
+    private readonly upcast: boolean,
+    private readonly saved: Revisions = new Map(),
+  ) {}
+
+  get requested(): string[] {
+    return this.upcast ? [...this.saved.keys()] : [];
+  }
+
+  report(revisions: readonly v1.UpcastRevision[]): void {
+    for (const { eventType, revision } of revisions) {
+      this.hasChanged ||= (this.#reported.get(eventType) ?? revision) !== revision;
+      this.#reported.set(eventType, revision);
+    }
+  }
+
+  /** Throws if the snapshot was folded with other upcasts. Returns the cause if that is unknown. */
+  compare(): string | undefined {
+    let doubt;
+    for (const [type, revision] of this.saved) {
+      const current = this.#get(type);
+      if (current === revision) continue;
+      if (current === undefined) doubt = "nodes before version 0.2.5 do not report their upcasts";
+      else if (revision === null || type === ALL_TYPES)
+        doubt = "it does not record the upcasts that it was folded with; snapshotEvery does";
+      else throw new MismatchError(`it was folded with other upcasts of ${type}`);
+    }
+    return doubt;
+  }
+
+  select(types: Iterable<string>): Revisions {
+    return new Map(Array.from(types, (type) => [type, this.#get(type) ?? this.saved.get(type) ?? null]));
+  }
+
+  #get(type: string): string | undefined {
+    return this.upcast ? this.#reported.get(type) : "";
+  }
+}
+
+/** The revisions of a client's latest decisions, for `saveSnapshot`. */
+export class RecentFolds {
+  static readonly #all = new WeakMap<Connection, RecentFolds>();
+  readonly #folds = new Map<string, Revisions>();
+
+  static of(connection: Connection): RecentFolds {
+    const recent = this.#all.get(connection) ?? new RecentFolds();
+    this.#all.set(connection, recent);
+    return recent;
+  }
+
+  /** An "appended" version includes new events, which the application may fold itself. */
+  add(kind: "folded" | "appended", stream: string, version: bigint, revisions: Revisions): void {
+    const key = `${kind} ${version} ${stream}`;
+    const merged = new Map(this.#folds.get(key));
+    // The application may save the state of either decision.
+    for (const [type, revision] of revisions)
+      merged.set(type, !merged.has(type) || merged.get(type) === revision ? revision : null);
+    this.#folds.delete(key);
+    this.#folds.set(key, merged);
+    const [oldest = ""] = this.#folds.keys();
+    if (this.#folds.size > FOLDS_REMEMBERED) this.#folds.delete(oldest);
+  }
+
+  find(stream: string, version: bigint): Revisions {
+    const found = this.#folds.get(`folded ${version} ${stream}`) ?? this.#folds.get(`appended ${version} ${stream}`);
+    return found?.size ? found : UNRECORDED;
+  }
+}

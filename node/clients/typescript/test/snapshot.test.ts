@@ -1,0 +1,69 @@
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { runInNewContext } from "node:vm";
+import { v1 } from "../src/index.js";
+import { ReadRevisions } from "../src/revisions.js";
+import { digestState, findChange } from "../src/state.js";
+import { BROKEN, scripted } from "./scripted.js";
+
+class Box {
+  readonly #content: unknown;
+  constructor(content: unknown) {
+    this.#content = content;
+  }
+  open() {
+    return this.#content;
+  }
+}
+
+test("state equals only its copy", () => {
+  const create = () => [
+    ...[undefined, null, 0, -0, NaN, 0n, "0", {}, { a: undefined }, { a: 1, b: 1 }, { b: 1, a: 1 }],
+    ...[[undefined], Array<unknown>(1), [[], []], Array<unknown>(2).fill([]), Object.create(null) as unknown],
+    ...[new Set([1, 2]), new Set([2, 1]), new Map([[1, 2]]), /a/, /a/g, new Date(0), new Date(1)],
+    ...[Uint8Array.of(1), Uint8Array.of(2), new URL("a:b"), new URL("a:c")],
+  ];
+  for (const wrap of [(value: unknown) => value, (value: unknown) => new Box(value)])
+    for (const [row, one] of create().entries())
+      for (const [column, other] of create().entries())
+        assert.equal(findChange(wrap(one), wrap(other)) === undefined, row === column, `${row} and ${column}`);
+});
+
+test("unreadable content is never equal", () => {
+  assert.match(findChange(new WeakMap(), new WeakMap()) ?? "", /cannot be read/);
+});
+
+test("plain state of another realm is equal", () => {
+  assert.equal(findChange(runInNewContext("({ a: [1] })"), { a: [1] }), undefined);
+});
+
+test("digest is stable and omits data", () => {
+  for (const state of [[new Date(1)], [new Date(2)]])
+    assert.equal(digestState(state, Buffer.from(JSON.stringify(state))), "Array:2f2cae646245555c");
+});
+
+test("node without revisions confirms no snapshot", () => {
+  assert.match(new ReadRevisions(true, new Map([["T", ""]])).compare() ?? "", /do not report/);
+});
+
+test("upcast changed during a fold repeats it", async (t) => {
+  const answer = (revision: string, ...versions: bigint[]) => {
+    const events = versions.map((version) => ({ version, data: Buffer.from(revision) }));
+    return [
+      { message: { case: "header" as const, value: { lastVersion: 1n } } },
+      { message: { case: "events" as const, value: { events, upcastRevisions: [{ revision }] } } },
+    ];
+  };
+  const { store } = await scripted(t, v1.Streams.method.read, [
+    { answers: answer("1", 0n), error: BROKEN },
+    { answers: answer("2", 1n) },
+    { answers: answer("2", 0n, 1n) },
+  ]);
+  const { state } = await store.decide<unknown[]>("s", {
+    upcast: true,
+    initial: () => [],
+    evolve: (all, { data }) => [...all, data],
+    decide: () => [],
+  });
+  assert.deepEqual(state, [2, 2]);
+});
