@@ -195,6 +195,12 @@ spec:
                       If true, the rows of deleted, truncated and scavenged events stay. Erasures
                       still clear them.
                     type: boolean
+                  rebuild:
+                    description: |-
+                      If true, a changed setup fills its tables from the table `events`, and they then replace the old ones. Otherwise a
+                      changed setup only causes a warning.
+                    nullable: true
+                    type: boolean
                   replicas:
                     default: 1
                     description: >-
@@ -774,6 +780,8 @@ spec:
               rule: "!has(self.type) || self.type.replace('by_', '') == (has(self.selector.all) ? 'all' : has(self.selector.stream) ? 'stream' : has(self.selector.eventType) ? 'event_type' : has(self.selector.eventPattern) ? 'event_pattern' : has(self.selector.eventPayload) ? 'event_payload' : 'tags')"
             - message: startFrom.version is only for a selector of one stream
               rule: "!has(self.startFrom) || !has(self.startFrom.version) || has(self.selector.stream)"
+            - message: postgres.rebuild needs postgres.setupFrom
+              rule: "!has(self.postgres) || !has(self.postgres.rebuild) || !self.postgres.rebuild || has(self.postgres.setupFrom)"
             - message: "a Subscription has either sink or postgres: create one for each"
               rule: "!has(self.postgres) || !has(self.sink)"
             - message: "postgres gets all events in the store's order: remove partition, keyExpression and strategy"
@@ -893,6 +901,13 @@ spec:
                 format: int64
                 minimum: 0.0
                 type: integer
+              postgresSchema:
+                description: >-
+                  The schema of `spec.postgres`. It stays when that field is removed, and no
+                  other schema can follow it.
+                maxLength: 63
+                nullable: true
+                type: string
               sinkGoneGeneration:
                 description: |-
                   The generation of the specification whose sink answered `410 Gone`. The sink has no pods until the specification
@@ -912,6 +927,8 @@ spec:
         x-kubernetes-validations:
         - message: "metadata.name must have at most 58 characters: labels and the sink are named after it"
           rule: size(self.metadata.name) <= 58
+        - message: "postgres.schema must equal status.postgresSchema, because that schema would miss erasures: create another Subscription"
+          rule: "!has(self.spec.postgres) || has(oldSelf.spec.postgres) || !has(oldSelf.status) || !has(oldSelf.status.postgresSchema) || self.spec.postgres.schema == oldSelf.status.postgresSchema"
     served: true
     storage: true
     subresources:

@@ -31,6 +31,11 @@ pub struct Postgres {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub setup_from: Option<ConfigMapKeyRef>,
 
+    /// If true, a changed setup fills its tables from the table `events`, and they then replace the old ones. Otherwise a
+    /// changed setup only causes a warning.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub rebuild: Option<bool>,
+
     /// If true, the rows of deleted, truncated and scavenged events stay. Erasures still clear them.
     #[serde(default)]
     pub keep_removed: bool,

@@ -65,7 +65,9 @@ pub const SUBSCRIPTION_NAME_LENGTH_MAX: usize = 58;
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
     validation = Rule::new("size(self.metadata.name) <= 58")
-        .message("metadata.name must have at most 58 characters: labels and the sink are named after it")
+        .message("metadata.name must have at most 58 characters: labels and the sink are named after it"),
+    validation = Rule::new("!has(self.spec.postgres) || has(oldSelf.spec.postgres) || !has(oldSelf.status) || !has(oldSelf.status.postgresSchema) || self.spec.postgres.schema == oldSelf.status.postgresSchema")
+        .message("postgres.schema must equal status.postgresSchema, because that schema would miss erasures: create another Subscription")
 )]
 #[serde(rename_all = "camelCase")]
 #[x_kube(
@@ -81,6 +83,8 @@ pub const SUBSCRIPTION_NAME_LENGTH_MAX: usize = 58;
         .message("type must be that of the selector, which is immutable"),
     validation = Rule::new("!has(self.startFrom) || !has(self.startFrom.version) || has(self.selector.stream)")
         .message("startFrom.version is only for a selector of one stream"),
+    validation = Rule::new("!has(self.postgres) || !has(self.postgres.rebuild) || !self.postgres.rebuild || has(self.postgres.setupFrom)")
+        .message("postgres.rebuild needs postgres.setupFrom"),
     validation = Rule::new("!has(self.postgres) || !has(self.sink)")
         .message("a Subscription has either sink or postgres: create one for each"),
     validation = Rule::new("!has(self.postgres) || (!has(self.partition) && !has(self.keyExpression) && self.strategy == 'Block')")

@@ -35,6 +35,11 @@ pub struct SubscriptionStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sink_gone_generation: Option<i64>,
 
+    /// The schema of `spec.postgres`. It stays when that field is removed, and no other schema can follow it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(max = 63))]
+    pub postgres_schema: Option<String>,
+
     /// The number of selected events that are not processed yet, rounded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::count")]

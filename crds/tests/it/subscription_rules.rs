@@ -332,4 +332,16 @@ fn postgres_needs_all_events_and_one_schema() {
         json!({ "postgres": postgres("b") }),
         Some("is immutable"),
     );
+    let mut removed = subscription(json!({}));
+    removed.status = serde_json::from_value(json!({ "postgresSchema": "a" })).unwrap();
+    for (schema, expect) in [("a", None), ("b", Some("status.postgresSchema"))] {
+        let added = subscription(json!({ "postgres": postgres(schema) }));
+        check_result(
+            added.validate_cel_update(&removed).map_err(|errors| errors.to_string()),
+            expect,
+        );
+    }
+    let mut without_setup = postgres("a");
+    without_setup["rebuild"] = true.into();
+    check(json!({ "postgres": without_setup }), Some("needs postgres.setupFrom"));
 }

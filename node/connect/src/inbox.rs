@@ -10,6 +10,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use crate::backlog::{Backlog, memory_of};
 use crate::limits::{BACKLOG_BYTES_MAX, CHANGE_OVERHEAD_BYTES};
+use crate::notices::Notices;
 use crate::problem::{Cause, Problem};
 
 type Received = (ChangeBatch, OwnedSemaphorePermit);
@@ -21,9 +22,12 @@ pub struct Inbox {
 }
 
 impl Inbox {
-    pub fn open(changes: Changes) -> Self {
+    pub fn open(changes: Changes, notices: Notices) -> Self {
         let (sender, batches) = mpsc::unbounded_channel();
-        Self { batches, receiving: AbortOnDropHandle::new(tokio::spawn(receive(changes, sender))) }
+        Self {
+            batches,
+            receiving: AbortOnDropHandle::new(tokio::spawn(receive(changes, notices, sender))),
+        }
     }
 
     /// Waits for a batch. `None`: the call has broken, and a new one must begin at the saved checkpoint.
@@ -49,30 +53,17 @@ impl Inbox {
 
 async fn receive(
     mut changes: Changes,
+    notices: Notices,
     sender: mpsc::UnboundedSender<Received>,
 ) -> Result<(), Problem> {
     let (memory, mut is_open) = (Arc::new(Semaphore::new(BACKLOG_BYTES_MAX)), false);
-    let mut has_failures = false;
     while let Some(item) = changes.next().await {
         let batch = match item? {
             Changed::Opened(_) if is_open => break,
             Changed::Opened(batch) | Changed::Batch(batch) => batch,
         };
         is_open = true;
-        if batch.incomplete {
-            tracing::warn!(
-                "the table is incomplete: selected events were removed before the sink got them"
-            );
-        } else if batch.doubt {
-            tracing::warn!(
-                "the store cannot tell whether selected events were removed before the sink got them"
-            );
-        }
-        if batch.filter_failures.is_some() && !std::mem::replace(&mut has_failures, true) {
-            tracing::warn!(
-                "the expression of the selector fails for some events, which are not selected"
-            );
-        }
+        notices.examine(&batch);
         let bytes: Option<usize> =
             batch.changes.iter().map(|it| it.kind.as_ref().map(memory_of)).sum();
         let bytes = bytes.ok_or_else(|| {

@@ -36,14 +36,11 @@ pub const PREFETCH_PAUSE: Duration = Duration::from_secs(30);
 pub const DATABASE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Time after which the sink also tries the next host of the URL.
 pub const NEXT_HOST_DELAY: Duration = Duration::from_millis(250);
-/// Wait for the lock of the schema, before the sink examines its holder.
-pub const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
-/// A holder of the lock that sends nothing for this time is disconnected.
-pub const HOLDER_SILENCE_MAX: Duration = Duration::from_secs(5);
-/// The same for a whole `COPY`: the server does not show when it has received the last row.
-pub const HOLDER_COPY_TIME_MAX: Duration = Duration::from_secs(15);
-/// The server itself ends the transaction of an eraser that sends nothing for this time.
-pub const ERASER_SILENCE_MAX: Duration = Duration::from_secs(2);
+/// Wait of an erasure and of a rebuild for the lock of the schema. Then they overtake the writer.
+pub const ERASER_TURN_TIMEOUT: Duration = Duration::from_secs(1);
+pub const REBUILD_TURN_TIMEOUT: Duration = Duration::from_secs(10);
+/// A writer then requests the lock again. The server notices a closed connection only after the wait.
+pub const WRITER_TURN_TIMEOUT: Duration = Duration::from_mins(1);
 /// Shorter than the default of `deadlock_timeout`.
 pub const CHECKPOINT_LOCK_TIMEOUT: Duration = Duration::from_millis(500);
 /// A second sink takes over when the checkpoint has not changed for this time.
@@ -56,6 +53,8 @@ pub const RETRY_PAUSE: RangeInclusive<Duration> =
 pub const HALVINGS_MAX: u32 = 64;
 /// Time without an answer after which the sink examines its session, and between two examinations.
 pub const WATCHDOG_INTERVAL: Duration = Duration::from_secs(2);
+/// The transaction of another connection is rolled back if examinations find it silent for this time.
+pub const HOLDER_SILENCE_MAX: Duration = Duration::from_secs(4);
 /// Time for the transfer of one message of a statement. Then its connection is lost.
 pub const TRANSFER_TIME_MAX: Duration = Duration::from_secs(15);
 /// Time for statements whose session cannot be examined. It doubles with each expiry, until an examination succeeds.
@@ -64,8 +63,11 @@ pub const UNSEEN_TIME_FIRST: Duration = Duration::from_secs(30);
 pub const SLOW_AFTER: Duration = Duration::from_secs(10);
 /// Time between two reports to the store.
 pub const REPORT_INTERVAL: Duration = Duration::from_secs(1);
-/// Longest message of a problem. The store accepts 4,096 bytes for all four.
+/// Longest message of a problem, and the problems in one report. The store accepts 4,096 bytes.
 pub const MESSAGE_BYTES_MAX: usize = 980;
+pub const REPORTED_PROBLEMS_MAX: usize = 4;
+/// Time between two notices of one kind in the log.
+pub const NOTICE_INTERVAL: Duration = Duration::from_mins(1);
 
 /// Time between two requests for erasures.
 pub const ERASURE_INTERVAL: Duration = Duration::from_millis(500);
@@ -88,6 +90,21 @@ pub const ERASURE_RETRY_TIMEOUT: RangeInclusive<Duration> =
     Duration::from_secs(4)..=Duration::from_mins(1);
 /// Erased keys whose failed triggers are retried in one transaction. More than 64 savepoints slow the server down.
 pub const ERASURE_RETRIES_MAX: usize = 60;
+
+/// Shorter than the default of `deadlock_timeout`: frequent erasures must not keep cancelling autovacuum.
+pub const ANALYZE_LOCK_TIMEOUT: Duration = Duration::from_millis(300);
+/// The pause after a refresh of the statistics is this many times as long as the refresh.
+pub const ANALYZE_PAUSE_FACTOR: u32 = 20;
+/// The longest such pause, and the time after which failing refreshes are reported.
+pub const ANALYZE_DELAY_MAX: Duration = Duration::from_mins(1);
+
+/// Time for a step of a rebuild with several changes, and for a single append, the setup or the switch.
+pub const REPLAY_TIMEOUT: RangeInclusive<Duration> =
+    Duration::from_secs(2)..=Duration::from_mins(1);
+/// Wait of a switch for running queries. New queries wait behind it.
+pub const SWITCH_LOCK_TIME_MAX: Duration = Duration::from_millis(300);
+/// Time between a switch and the drop of the old objects.
+pub const OLD_TABLES_TIME: Duration = Duration::from_secs(1);
 
 /// Longest name in PostgreSQL. It would cut a longer one off.
 pub const NAME_BYTES_MAX: usize = 63;

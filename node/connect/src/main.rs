@@ -5,6 +5,7 @@
 mod backlog;
 mod inbox;
 mod limits;
+mod notices;
 mod options;
 mod postgres;
 mod problem;

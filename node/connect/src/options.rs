@@ -53,6 +53,10 @@ pub struct PostgresOptions {
     /// SQL that runs once, in the transaction that creates the tables.
     #[arg(long, value_name = "FILE")]
     pub setup: Option<PathBuf>,
+    /// If the setup differs from the one that has run: fill its tables from the table `events`, and then replace the old
+    /// ones, which serve until then.
+    #[arg(long, requires = "setup")]
+    pub rebuild: bool,
     /// Keep the rows of deleted, truncated and scavenged events. Erasures still clear them.
     #[arg(long)]
     pub keep_removed: bool,
@@ -62,7 +66,7 @@ pub struct PostgresOptions {
     /// Convert events to the current schema version of their type.
     #[arg(long)]
     pub upcast: bool,
-    /// End when the table has all changes, or fail at the first problem.
+    /// End when the table has all changes and no rebuild runs. Fail at the first problem, or when interrupted.
     #[arg(long)]
     pub until_caught_up: bool,
     /// For tests: the seconds after which a running write or erasure is reported.

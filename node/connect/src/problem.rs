@@ -23,6 +23,9 @@ pub enum Cause {
     MissingRight,
     SetupFailed,
     SetupChanged,
+    Rebuilding,
+    RebuildFailed,
+    TableAbandoned,
     TriggerFailed,
     ErasureIncomplete,
     HistoryChanged,
@@ -30,6 +33,7 @@ pub enum Cause {
     EventsMissing,
     StoreUnavailable,
     StoreRefused,
+    Interrupted,
 }
 
 impl Cause {
@@ -37,6 +41,10 @@ impl Cause {
         let mut message = message.to_string().replace(char::is_control, " ");
         message.truncate(message.floor_char_boundary(MESSAGE_BYTES_MAX));
         Problem { cause: self, message }
+    }
+
+    pub const fn is_warning(self) -> bool {
+        matches!(self, Self::SetupChanged | Self::Rebuilding | Self::TableAbandoned)
     }
 
     /// As those of `reckon`.
@@ -62,6 +70,8 @@ impl From<client::Error> for Problem {
             Some(Reason::SelectorChanged) => Cause::SelectorChanged,
             Some(Reason::EventsMissing) => Cause::EventsMissing,
             Some(Reason::InsufficientPermissions) => Cause::MissingRight,
+            // The level rises at the end of an upgrade.
+            Some(Reason::FeatureLevel) => Cause::StoreUnavailable,
             _ if error.retryable() => Cause::StoreUnavailable,
             _ => Cause::StoreRefused,
         };

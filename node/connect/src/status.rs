@@ -10,7 +10,7 @@ use reckon_api::{Client, Reason, client, v1};
 use reckon_program::process::consumer_name;
 
 use crate::backlog::Checkpoint;
-use crate::limits::REPORT_INTERVAL;
+use crate::limits::{REPORT_INTERVAL, REPORTED_PROBLEMS_MAX};
 use crate::problem::{Cause, Problem};
 
 /// The parts of a sink that can have a problem. The first problem is the reason of the report.
@@ -20,6 +20,11 @@ pub enum Part {
     SlowEvents,
     Events,
     Erasures,
+    Statistics,
+    SlowSwitch,
+    RebuildRequest,
+    Rebuild,
+    OldTables,
     Setup,
 }
 
@@ -27,6 +32,8 @@ pub enum Part {
 pub struct Status {
     /// `None` until the sink has written once, or is on standby.
     saved: RefCell<Option<Checkpoint>>,
+    /// The checkpoint of the eraser up to which the rows show all erasures.
+    erased: RefCell<String>,
     problems: RefCell<BTreeMap<Part, Problem>>,
     delivered: IntCounter,
     problem_gauges: IntGaugeVec,
@@ -43,6 +50,7 @@ impl Status {
         registry.register(Box::new(problem_gauges.clone()))?;
         Ok(Self {
             saved: RefCell::default(),
+            erased: RefCell::default(),
             problems: RefCell::default(),
             delivered,
             problem_gauges,
@@ -61,6 +69,10 @@ impl Status {
         self.saved.replace(Some(checkpoint));
     }
 
+    pub fn confirm_erasures(&self, checkpoint: String) {
+        self.erased.replace(checkpoint);
+    }
+
     pub fn knows(&self, checkpoint: &Checkpoint) -> bool {
         self.saved.borrow().as_ref().is_some_and(|it| it.text == checkpoint.text)
     }
@@ -70,13 +82,17 @@ impl Status {
         match problem {
             _ if problems.get(&part) == problem.as_ref() => return,
             Some(problem) => {
-                if !problems.values().any(|known| *known == problem) {
+                if problem.cause == Cause::Rebuilding {
+                    tracing::info!("{}", problem.message);
+                } else if !problems.values().any(|known| *known == problem) {
                     tracing::warn!(reason = ?problem.cause, "{}", problem.message);
                 }
                 problems.insert(part, problem);
             }
             None => {
-                if let Some(Problem { cause, .. }) = problems.remove(&part) {
+                if let Some(Problem { cause, .. }) = problems.remove(&part)
+                    && cause != Cause::Rebuilding
+                {
                     tracing::info!(reason = ?cause, ?part, "the problem is resolved");
                 }
             }
@@ -92,8 +108,14 @@ impl Status {
         loop {
             tokio::time::sleep(REPORT_INTERVAL).await;
             match self.report(store, subscription).await {
-                // The file of the token can be replaced late.
-                Err(error) if !error.retryable() && error.reason() != Some(Reason::Expired) => {
+                // The file of the token can be replaced late, and the level rises at the end of an upgrade.
+                Err(error)
+                    if !error.retryable()
+                        && !matches!(
+                            error.reason(),
+                            Some(Reason::Expired | Reason::FeatureLevel)
+                        ) =>
+                {
                     return error.into();
                 }
                 Ok(()) | Err(_) => {}
@@ -104,12 +126,13 @@ impl Status {
     pub async fn report(&self, store: &Client, subscription: &str) -> Result<(), client::Error> {
         let mut problems: Vec<Problem> = self.problems.borrow().values().cloned().collect();
         problems.dedup_by_key(|problem| problem.cause);
+        problems.truncate(REPORTED_PROBLEMS_MAX);
         let problem = problems.split_first().map(|(problem, others)| v1::ReaderProblem {
             reason: format!("{:?}", problem.cause),
             message: others
                 .iter()
                 .fold(problem.message.clone(), |text, other| format!("{text}. Also {other}")),
-            is_warning: problem.cause == Cause::SetupChanged,
+            is_warning: problem.cause.is_warning(),
         });
         let saved = self.saved.borrow().clone();
         if saved.is_none() && problem.as_ref().is_none_or(|it| it.is_warning) {
@@ -117,6 +140,7 @@ impl Status {
         }
         let Checkpoint { text: checkpoint, caught_up, .. } = saved.unwrap_or_default();
         let (subscription, reader) = (Some(subscription.into()), consumer_name());
+        let erasure_checkpoint = Some(self.erased.borrow().clone());
         store
             .report_reader(v1::ReportReaderRequest {
                 subscription,
@@ -124,7 +148,7 @@ impl Status {
                 checkpoint,
                 caught_up,
                 problem,
-                ..Default::default()
+                erasure_checkpoint,
             })
             .await
             .map(drop)

@@ -52,9 +52,9 @@ impl PostgresServer {
     /// `name` is the one in the certificate.
     pub async fn start_at(address: IpAddr, name: &str) -> Option<Self> {
         let versions = fs::read_dir("/usr/lib/postgresql").into_iter().flatten().flatten();
-        let Some(programs) =
-            versions.map(|it| it.path().join("bin")).filter(|it| it.join("initdb").exists()).max()
-        else {
+        let newest =
+            versions.map(|it| it.path().join("bin")).filter(|it| it.join("initdb").exists()).max();
+        let Some(programs) = std::env::var_os("POSTGRES_BIN").map(PathBuf::from).or(newest) else {
             report_skip("the Debian package postgresql is not installed");
             return None;
         };
@@ -118,7 +118,8 @@ impl PostgresServer {
         String::from_utf8_lossy(&ran.stdout).replace("\n\\", "\n--")
     }
 
-    async fn try_query(&self, statements: &str) -> Result<String, String> {
+    /// As [`Self::query`], but returns the message of an error.
+    pub async fn try_query(&self, statements: &str) -> Result<String, String> {
         let mut psql = tokio::process::Command::from(self.command(&self.programs.join("psql")));
         let ran = psql
             .args([&self.url(), "-Atqc", statements])

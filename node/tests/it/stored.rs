@@ -206,16 +206,28 @@ async fn sink_continues_stored_tables() {
         let read = |name| fs::read_to_string(release.join(name)).expect("a stored file");
         database.query(&read("tables.sql")).await;
         let store = open_data(&release).await;
-        let ran = Command::new(command_line().with_file_name("reckon-connect"))
-            .args("postgres table --schema model --until-caught-up --endpoint".split(' '))
-            .arg(store.nodes[0].endpoint())
-            .env("RECKON_POSTGRES_URL", database.url())
-            .output()
-            .expect("the sink starts");
-        assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
-        let query =
-            "SET timezone = 'UTC'; SELECT to_jsonb(events) FROM model.events ORDER BY position";
-        let rows: Vec<String> = database.query(query).await.lines().map(str::to_owned).collect();
-        assert_lines_kept("the table", &read("rows.jsonl"), &rows);
+        let setup = tempfile::NamedTempFile::new().expect("a file");
+        fs::write(&setup, "CREATE VIEW rebuilt AS TABLE events").expect("a written file");
+        for (table, arguments) in [("events", None), ("rebuilt", Some("--rebuild"))] {
+            let ran = Command::new(command_line().with_file_name("reckon-connect"))
+                .args("postgres table --schema model --until-caught-up --endpoint".split(' '))
+                .arg(store.nodes[0].endpoint())
+                .arg("--setup")
+                .arg(setup.path())
+                .args(arguments)
+                .env("RECKON_POSTGRES_URL", database.url())
+                .output()
+                .expect("the sink starts");
+            assert!(ran.status.success(), "{}", String::from_utf8_lossy(&ran.stderr));
+            let query = format!(
+                "SET timezone = 'UTC'; SELECT to_jsonb(e) FROM model.{table} e ORDER BY position"
+            );
+            let rows: Vec<String> =
+                database.query(&query).await.lines().map(str::to_owned).collect();
+            assert_lines_kept("the table", &read("rows.jsonl"), &rows);
+            database
+                .query("SELECT model.wait_for_append(position, epoch_us) FROM model.events")
+                .await;
+        }
     }
 }

@@ -73,6 +73,7 @@ fn without_numbers(status: &SubscriptionStatus) -> SubscriptionStatus {
         key: status.key.clone(),
         type_: status.type_.clone(),
         sink_gone_generation: status.sink_gone_generation,
+        postgres_schema: status.postgres_schema.clone(),
         ..SubscriptionStatus::default()
     }
 }
@@ -94,6 +95,9 @@ pub fn status(
         sink_gone_generation: subscription.metadata.generation.filter(|_| is_gone),
         ..before.clone()
     };
+    if let Some(postgres) = &subscription.spec.postgres {
+        status.postgres_schema = Some(postgres.schema.clone());
+    }
     if let StoreView::With(registration) = &observed.store
         && is_registered(plan)
     {

@@ -12,7 +12,7 @@ use tokio_postgres::types::Type;
 
 use super::budget::TimeBudget;
 use super::database::Database;
-use super::errors::without_data;
+use super::errors::{check_count, without_data};
 use super::lock::Role;
 use crate::limits::{
     ERASURE_BESIDE_TIME_MAX, ERASURE_LOCK_TIMEOUT, ERASURE_RETRIES_MAX, ERASURE_TIME_MAX,
@@ -20,7 +20,8 @@ use crate::limits::{
 };
 use crate::problem::Problem;
 
-const CLEAR: &str = "data = NULL, data_bytes = NULL, erased = true";
+pub const CLEAR: &str = "data = NULL, data_bytes = NULL, erased = true";
+pub const IS_READABLE: &str = "(NOT erased OR data IS NOT NULL OR data_bytes IS NOT NULL)";
 
 /// Keys whose common update has failed.
 struct Failure {
@@ -35,6 +36,12 @@ pub async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Proble
         database.schema
     );
     database.for_keys(&record, key_ids).await.map_err(without_data)?;
+    let recorded = format!(
+        "SELECT FROM unnest($1) AS key_id JOIN {}.erased_keys USING (key_id)",
+        database.schema
+    );
+    let found = database.client.execute_typed(&recorded, &[(&key_ids, Type::TEXT_ARRAY)]).await;
+    check_count(found, key_ids.len(), "erased_keys")?;
     database.limit_statements(Duration::ZERO).await?;
     let mut locked = find_locked(database, key_ids).await?;
     if !locked.is_empty() {
@@ -130,7 +137,7 @@ async fn retry_keys(
 async fn find_readable(database: &Database, key_ids: &[String]) -> Result<Vec<String>, Error> {
     let statement = format!(
         "SELECT DISTINCT key_id FROM {}.events
-         WHERE key_id = ANY($1) AND (NOT erased OR data IS NOT NULL OR data_bytes IS NOT NULL)",
+         WHERE key_id = ANY($1) AND {IS_READABLE}",
         database.schema
     );
     database.for_keys(&statement, key_ids).await
@@ -177,7 +184,7 @@ async fn attempt(
     let (client, timeout_ms) = (&database.client, ERASURE_LOCK_TIMEOUT.as_millis());
     client.batch_execute(&format!("SET LOCAL lock_timeout = {timeout_ms}; SET LOCAL statement_timeout = 0; SAVEPOINT attempt")).await?;
     let cause = match update.await {
-        Ok(has_effect) => (!has_effect).then(|| "a trigger skips it".to_owned()),
+        Ok(has_effect) => (!has_effect).then(|| "a trigger or rule skips or undoes it".to_owned()),
         Err(error) => Some(without_data(error).message),
     };
     client
@@ -210,6 +217,10 @@ async fn clear(
     let update = format!(
         "UPDATE {schema}.events SET {CLEAR} WHERE position = ANY((SELECT $1)::bigint[]) AND NOT erased"
     );
+    // By position, because a trigger may change `key_id`.
+    let verify = format!(
+        "SELECT FROM {schema}.events WHERE position = ANY((SELECT $1)::bigint[]) AND {IS_READABLE}"
+    );
     loop {
         let started = Instant::now();
         let Some(slice) = client.query_typed_opt("FETCH slices", &[]).await? else { break };
@@ -218,6 +229,11 @@ async fn clear(
         database.limit_statements(budget.statement_timeout(Instant::now())).await?;
         client.execute_typed(&update, &[(&positions, Type::INT8_ARRAY)]).await?;
         client.batch_execute("SET CONSTRAINTS ALL IMMEDIATE; SET CONSTRAINTS ALL DEFERRED; SET LOCAL statement_timeout = 0").await?;
+        let started = Instant::now();
+        if client.execute_typed(&verify, &[(&positions, Type::INT8_ARRAY)]).await? > 0 {
+            return Ok(false);
+        }
+        budget.credit(Instant::now(), started.elapsed());
         budget.credit_rows(Instant::now(), positions.len());
     }
     client.batch_execute("CLOSE slices").await?;
@@ -229,28 +245,24 @@ async fn clear_by_force(database: &Database, failures: Vec<Failure>) -> Result<(
     let key_ids: Vec<String> = failures.iter().flat_map(|it| &it.key_ids).cloned().collect();
     record_failures(database, failures, false).await?;
     let update = async |keys: &[String], _: &TimeBudget| {
-        update_without_triggers(database, CLEAR, keys).await
+        update_without_triggers(database, CLEAR, keys).await?;
+        Ok(find_readable(database, keys).await?.is_empty())
     };
     record_failures(database, attempt_by_halves(database, &key_ids, update).await?, true).await
 }
 
-/// Other transactions never see the triggers disabled. Returns true, for [`attempt`].
+/// Other transactions never see the triggers and rules disabled.
 async fn update_without_triggers(
     database: &Database,
     assignments: &str,
     key_ids: &[String],
-) -> Result<bool, Error> {
+) -> Result<(), Error> {
     let Database { client, schema, .. } = database;
-    let enabling = format!(
-        "SELECT format('ALTER TABLE {schema}.events ENABLE %s TRIGGER %I',
-                       CASE tgenabled WHEN 'A' THEN 'ALWAYS' WHEN 'R' THEN 'REPLICA' END, tgname)
-         FROM pg_trigger WHERE tgrelid = '{schema}.events'::regclass AND NOT tgisinternal AND tgenabled <> 'D'"
-    );
-    let enabling = database.for_keys(&enabling, &[]).await?.join(";");
-    client.batch_execute(&format!("ALTER TABLE {schema}.events DISABLE TRIGGER USER")).await?;
+    let suspend = format!("SELECT {schema}.reckon_suspend('{schema}.events')");
+    let enabling = database.for_keys(&suspend, &[]).await?.concat();
     let update = format!("UPDATE {schema}.events SET {assignments} WHERE key_id = ANY($1)");
     database.for_keys(&update, key_ids).await?;
-    client.batch_execute(&enabling).await.map(|()| true)
+    client.batch_execute(&enabling).await
 }
 
 async fn record_failures(
@@ -285,10 +297,10 @@ async fn set_failure(
         "UPDATE {}.erased_keys SET failure = $2, has_data = {has_data} WHERE key_id = ANY($1)",
         database.schema
     );
-    database
-        .client
-        .execute_typed(&statement, &[(&key_ids, Type::TEXT_ARRAY), (&failure, Type::TEXT)])
-        .await
-        .map(drop)
-        .map_err(without_data)
+    let parameters = [(&key_ids as _, Type::TEXT_ARRAY), (&failure as _, Type::TEXT)];
+    check_count(
+        database.client.execute_typed(&statement, &parameters).await,
+        key_ids.len(),
+        "erased_keys",
+    )
 }

@@ -9,6 +9,7 @@ use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
 use uuid::Uuid;
 
 use super::jsonb;
+use crate::notices::Notice;
 
 /// In the order of [`Encoder::put_row`]. Users may add further columns.
 pub const COLUMNS: &str = "position, version, epoch_us, recorded_at, occurred_at_us, schema_version, event_id, erased, \
@@ -34,7 +35,8 @@ pub struct Encoder(pub Vec<u8>);
 pub struct Field<'a>(Option<&'a [u8]>);
 
 impl Encoder {
-    pub fn put_row(&mut self, event: &v1::Event) {
+    /// Returns the notices for `data` and `metadata`.
+    pub fn put_row(&mut self, event: &v1::Event) -> [Option<Notice>; 2] {
         self.0.put_i16(COLUMN_COUNT);
         let [position, version, epoch_us] =
             [event.position, event.version, event.epoch_us].map(to_bigint);
@@ -49,8 +51,9 @@ impl Encoder {
         self.put_text(Some(&event.stream_id));
         self.put_text(Some(&event.event_type));
         self.put_texts(&event.tags);
-        self.put_content(if event.erased { &[] } else { &event.data }, &event.data_content_type);
-        self.put_content(&event.metadata, &event.metadata_content_type);
+        let data = self
+            .put_content(if event.erased { &[] } else { &event.data }, &event.data_content_type);
+        let metadata = self.put_content(&event.metadata, &event.metadata_content_type);
         for text in [&event.causation_id, &event.correlation_id, &event.actor_id] {
             self.put_text(text.as_deref());
         }
@@ -58,6 +61,7 @@ impl Encoder {
         {
             self.put_text(Some(text.as_str()).filter(|it| !it.is_empty()));
         }
+        [data, metadata]
     }
 
     /// The values of the only row.
@@ -68,19 +72,26 @@ impl Encoder {
         })
     }
 
-    /// Three columns: JSON, other bytes, and the content type. JSON is sent as text, so its numbers stay exact.
-    fn put_content(&mut self, bytes: &[u8], content_type: &str) {
+    /// Three columns: JSON, the bytes if it differs, and the content type. JSON is sent as text, so its numbers stay exact.
+    fn put_content(&mut self, bytes: &[u8], content_type: &str) -> Option<Notice> {
         let json = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-        let is_jsonb = !json.is_empty() && is_json(content_type) && jsonb::accepts(json);
-        if is_jsonb {
+        let is_declared = !json.is_empty() && is_json(content_type);
+        let converted = if is_declared { jsonb::convert(json) } else { None };
+        if let Some(json) = &converted {
             self.0.put_u32(1 + json.len() as u32);
             self.0.put_u8(JSONB_VERSION);
             self.0.put_slice(json);
         } else {
             self.put_text(None);
         }
-        self.put(Some(bytes).filter(|it| !is_jsonb && !it.is_empty()));
+        let is_exact = matches!(converted, Some(Cow::Borrowed(_)));
+        self.put(Some(bytes).filter(|it| !is_exact && !it.is_empty()));
         self.put_text(Some(content_type));
+        match converted {
+            Some(Cow::Borrowed(_)) => None,
+            Some(Cow::Owned(_)) => Some(Notice::JsonRepaired),
+            None => is_declared.then_some(Notice::JsonRefused),
+        }
     }
 
     fn put_texts(&mut self, texts: &[String]) {

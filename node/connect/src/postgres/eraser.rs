@@ -8,11 +8,15 @@ use tokio::time::{Instant, sleep, sleep_until};
 use tokio_postgres::types::Type;
 
 use super::database::Database;
-use super::errors::without_data;
+use super::errors::{check_count, without_data};
 use super::lock::Role;
+use super::rebuild::Rebuilder;
+use super::state::{RebuildPhase, SchemaState};
 use super::watchdog::Work;
-use super::{Sink, clearing};
-use crate::limits::{ERASURE_INTERVAL, ERASURE_RETRY_TIMEOUT, ERASURE_TIME_MAX, RETRY_PAUSE};
+use super::{Sink, clearing, statistics};
+use crate::limits::{
+    DATABASE_TIMEOUT, ERASURE_INTERVAL, ERASURE_RETRY_TIMEOUT, ERASURE_TIME_MAX, RETRY_PAUSE,
+};
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
 
@@ -22,11 +26,22 @@ pub struct Eraser<'a> {
     /// The checkpoint in the table, and a later one without erasures in between.
     saved: String,
     listed: String,
+    /// A checkpoint whose erasures count when the rebuild has repeated the change with this number.
+    unconfirmed: Option<(String, i64)>,
+    /// That of the last round.
+    state: Option<SchemaState>,
 }
 
 impl<'a> Eraser<'a> {
     pub const fn new(sink: &'a Sink<'a>) -> Self {
-        Self { sink, database: None, saved: String::new(), listed: String::new() }
+        Self {
+            sink,
+            database: None,
+            saved: String::new(),
+            listed: String::new(),
+            unconfirmed: None,
+            state: None,
+        }
     }
 
     pub async fn run(mut self) -> Infallible {
@@ -43,24 +58,51 @@ impl<'a> Eraser<'a> {
     }
 
     /// Applies all erasures so far.
-    pub async fn catch_up(&mut self) -> Result<(), Problem> {
+    async fn catch_up(&mut self) -> Result<(), Problem> {
         let database = match self.database.take() {
             Some(database) => database,
             None => self.sink.connect().await?,
         };
+        self.state = None;
         while self.apply_page(&database).await? {}
-        let failure = if self.saved.is_empty() {
-            None
-        } else {
-            self.sink.watch(&database, Work::Poll, clearing::find_failure(&database)).await?
-        };
+        let mut failure = None;
+        if !self.saved.is_empty() {
+            self.state =
+                self.sink.watch(&database, Work::Poll, SchemaState::find(&database)).await?;
+            failure =
+                self.sink.watch(&database, Work::Poll, clearing::find_failure(&database)).await?;
+        }
         self.database = Some(database);
-        let Some(failure) = failure else { return Ok(()) };
+        if let Some(state) = &self.state {
+            self.sink.supervise(state);
+        }
+        let Some(failure) = failure else {
+            self.confirm();
+            return Ok(());
+        };
         self.sink.failed_erasure.notify_one();
         Err(Cause::ErasureIncomplete.with(match &*self.sink.retry_problem.borrow() {
             Some(problem) => format!("{failure}; the retry cannot run: {}", problem.message),
             None => failure,
         }))
+    }
+
+    /// Tells the store of the erasures that the tables of a rebuild have too.
+    fn confirm(&mut self) {
+        let Some(state) = &self.state else { return };
+        match (state.phase, state.pending) {
+            (RebuildPhase::Switched | RebuildPhase::Obsolete, _) => {}
+            (RebuildPhase::None, _) | (_, None) => {
+                self.unconfirmed = None;
+                self.sink.status.confirm_erasures(self.listed.clone());
+            }
+            (_, Some((first, last))) => {
+                if let Some((checkpoint, _)) = self.unconfirmed.take_if(|(_, turn)| *turn < first) {
+                    self.sink.status.confirm_erasures(checkpoint);
+                }
+                self.unconfirmed.get_or_insert_with(|| (self.listed.clone(), last));
+            }
+        }
     }
 
     /// Returns whether more is to be done.
@@ -86,26 +128,28 @@ impl<'a> Eraser<'a> {
                 Work::Erasure,
                 Box::pin(self.erase(database, &key_ids, &checkpoint, more)),
             )
-            .await
+            .await?;
+        self.read_checkpoint(database).await?;
+        Ok(more || self.saved != checkpoint)
     }
 
-    /// Returns whether more is to be done. `more`: further pages follow.
+    /// `more`: further pages follow.
     async fn erase(
         &self,
         database: &Database,
         key_ids: &[String],
         checkpoint: &str,
         more: bool,
-    ) -> Result<bool, Problem> {
+    ) -> Result<(), Problem> {
         while !database.try_begin(Role::Eraser).await? {
             if !more && clearing::clear_beside_writer(database, key_ids).await? {
-                return Ok(true);
+                return Ok(());
             }
             self.sink.is_preempted.set(true);
             database.disconnect_writers().await?;
         }
         match self.commit_erasures(database, key_ids, checkpoint).await {
-            Ok(is_first) => Ok(more || !is_first),
+            Ok(()) => Ok(()),
             // The cause may be a trigger on another table of the sink.
             Err(Problem { cause, message }) => {
                 database.roll_back().await?;
@@ -116,32 +160,32 @@ impl<'a> Eraser<'a> {
         }
     }
 
-    /// The caller has the lock. Returns false if another sink has advanced the checkpoint.
+    /// The caller has the lock. Does nothing if another sink has advanced the checkpoint.
     async fn commit_erasures(
         &self,
         database: &Database,
         key_ids: &[String],
         checkpoint: &str,
-    ) -> Result<bool, Problem> {
+    ) -> Result<(), Problem> {
         let Database { client, schema, .. } = database;
         let is_first = database.lock_checkpoint("erasures").await? == self.saved;
         if is_first {
             database.limit_statements(ERASURE_TIME_MAX).await?;
             let advance =
                 format!("UPDATE {schema}.checkpoint SET erasures = $1, table_id = tableoid");
-            client
-                .execute_typed(&advance, &[(&checkpoint, Type::TEXT)])
-                .await
-                .map_err(without_data)?;
+            check_count(
+                client.execute_typed(&advance, &[(&checkpoint, Type::TEXT)]).await,
+                1,
+                "checkpoint",
+            )?;
             clearing::erase(database, key_ids).await?;
         }
-        client.batch_execute("COMMIT").await.map_err(without_data)?;
-        Ok(is_first)
+        client.batch_execute("COMMIT").await.map_err(without_data)
     }
 
     async fn read_checkpoint(&mut self, database: &Database) -> Result<(), Problem> {
         let reading = async {
-            if database.has_tables().await? {
+            if database.has_table("checkpoint").await? {
                 database.read_checkpoint("erasures").await
             } else {
                 Ok(String::new())
@@ -152,6 +196,23 @@ impl<'a> Eraser<'a> {
             (self.listed, self.saved) = (saved.clone(), saved);
         }
         Ok(())
+    }
+}
+
+/// Completes all erasures so far: in the rows, in a running rebuild, and in the statistics.
+pub async fn finish(sink: &Sink<'_>) -> Result<(), Problem> {
+    let mut eraser = Eraser::new(sink);
+    loop {
+        let erased = eraser.catch_up().await;
+        let Some(state) = &eraser.state else { return erased };
+        if state.phase != RebuildPhase::None {
+            Rebuilder::new(sink).finish().await?;
+        } else if erased.is_ok() || !retry_failures(sink, *ERASURE_RETRY_TIMEOUT.end()).await? {
+            if state.unanalyzed.is_none() {
+                return erased;
+            }
+            return erased.and(statistics::refresh(sink, DATABASE_TIMEOUT).await);
+        }
     }
 }
 
@@ -174,7 +235,7 @@ pub async fn keep_retrying(sink: &Sink<'_>) -> Infallible {
 }
 
 /// Returns whether all of these retries have succeeded.
-pub async fn retry_failures(sink: &Sink<'_>, timeout: Duration) -> Result<bool, Problem> {
+async fn retry_failures(sink: &Sink<'_>, timeout: Duration) -> Result<bool, Problem> {
     let connected = sink.connect().await;
     sink.retry_problem.replace(connected.as_ref().err().cloned());
     let database = connected?;
@@ -185,5 +246,5 @@ pub async fn retry_failures(sink: &Sink<'_>, timeout: Duration) -> Result<bool, 
         database.client.batch_execute("COMMIT").await.map_err(without_data)?;
         Ok(has_succeeded)
     };
-    sink.watch(&database, Work::Retry, Box::pin(retrying)).await
+    sink.watch(&database, Work::Background, Box::pin(retrying)).await
 }

@@ -66,11 +66,25 @@ pub fn without_data(error: Error) -> Problem {
     let mut context = refusal.where_().unwrap_or_default().lines().rev();
     parts.extend(
         context
-            .find(|line| line.starts_with("PL/pgSQL function "))
+            .find(|line| line.starts_with("PL/pgSQL function ") && !line.contains("reckon_"))
             .map(|line| format!("in {line}")),
     );
     cause_of(refusal, Cause::TriggerFailed)
         .with(format!("{}; the log of PostgreSQL has the message", parts.join(", ")))
+}
+
+/// For a statement on one of the sink's tables that must change `expected` rows.
+pub fn check_count(
+    changed: Result<u64, Error>,
+    expected: usize,
+    table: &str,
+) -> Result<(), Problem> {
+    if changed.map_err(without_data)? < expected as u64 {
+        return Err(Cause::TriggerFailed.with(format!(
+            "a trigger, rule or policy skips a row of {table}; a BEFORE trigger must return NEW"
+        )));
+    }
+    Ok(())
 }
 
 /// An error and its causes in one line.

@@ -1,22 +1,26 @@
-//! Decides whether `jsonb` accepts a text. Pure.
+//! Converts JSON to a text that `jsonb` accepts. Pure.
+
+use std::borrow::Cow;
 
 use serde::de::IgnoredAny;
 
 use crate::limits::{JSON_DEPTH_MAX, NUMERIC_DIGITS_MAX};
 
-/// Whether the bytes are JSON without `\u0000`, lone surrogates, extreme numbers and extreme depth.
-pub fn accepts(bytes: &[u8]) -> bool {
-    str::from_utf8(bytes).is_ok_and(|text| {
-        serde_json::from_str::<IgnoredAny>(text).is_ok() && check_values(text).is_some()
-    })
+/// Replaces `\u0000` and lone surrogates by U+FFFD. `None`: the bytes are no JSON, or have extreme numbers or depth.
+pub fn convert(bytes: &[u8]) -> Option<Cow<'_, [u8]>> {
+    let text = str::from_utf8(bytes).ok()?;
+    serde_json::from_str::<IgnoredAny>(text).ok()?;
+    let mut converted = Cow::from(bytes);
+    check_values(text, &mut converted)?;
+    Some(converted)
 }
 
-fn check_values(json: &str) -> Option<()> {
+fn check_values(json: &str, converted: &mut Cow<'_, [u8]>) -> Option<()> {
     let (mut at, mut depth) = (0, 0);
     while let Some(byte) = json.as_bytes().get(at) {
         at += 1;
         match byte {
-            b'"' => at = skip_string(json, at)?,
+            b'"' => at = skip_string(json, at, converted)?,
             b'0'..=b'9' => at += measure_number(&json[at - 1..])? - 1,
             b'[' | b'{' if depth == JSON_DEPTH_MAX => return None,
             b'[' | b'{' => depth += 1,
@@ -28,7 +32,7 @@ fn check_values(json: &str) -> Option<()> {
 }
 
 /// The index after the closing quote.
-fn skip_string(json: &str, mut at: usize) -> Option<usize> {
+fn skip_string(json: &str, mut at: usize, converted: &mut Cow<'_, [u8]>) -> Option<usize> {
     let escaped =
         |at: usize| u16::from_str_radix(json.get(at..at + 6)?.strip_prefix("\\u")?, 16).ok();
     loop {
@@ -39,7 +43,10 @@ fn skip_string(json: &str, mut at: usize) -> Option<usize> {
         at += match escaped(at) {
             None => 2,
             Some(0xD800..=0xDBFF) if matches!(escaped(at + 6), Some(0xDC00..=0xDFFF)) => 12,
-            Some(0 | 0xD800..=0xDFFF) => return None,
+            Some(0 | 0xD800..=0xDFFF) => {
+                converted.to_mut()[at..at + 6].copy_from_slice(br"\ufffd");
+                6
+            }
             Some(_) => 6,
         };
     }

@@ -5,20 +5,28 @@ mod budget;
 mod checkpoint;
 mod clearing;
 mod database;
+mod effects;
 mod encoder;
 mod eraser;
 mod errors;
 mod jsonb;
 mod lock;
 mod prefetch;
+mod rebuild;
 mod rows;
+mod scripts;
 mod setup;
+mod state;
+mod statistics;
+mod supervisor;
 mod tls;
 mod url;
 mod watchdog;
 mod writer;
 
 use std::cell::{Cell, RefCell};
+use std::collections::HashMap;
+use std::convert::Infallible;
 use std::time::Duration;
 
 use prometheus::Registry;
@@ -30,25 +38,37 @@ use tokio::sync::Notify;
 use self::database::Database;
 use self::eraser::Eraser;
 use self::prefetch::Prefetcher;
+use self::rebuild::Rebuilder;
+use self::setup::SetupSource;
 use self::url::Target;
-use self::writer::Writer;
-use crate::limits::{ERASURE_RETRY_TIMEOUT, REPORT_INTERVAL, UNSEEN_TIME_FIRST};
+use self::watchdog::Observations;
+use self::writer::{Until, Writer};
+use crate::limits::{REPORT_INTERVAL, UNSEEN_TIME_FIRST};
+use crate::notices::Notices;
 use crate::options::{PostgresOptions, ProcessOptions, StoreOptions};
 use crate::problem::{Cause, Problem};
 use crate::status::Status;
 
-/// What the writer and the eraser share.
+/// What the parts of a sink share.
 #[derive(Debug)]
 struct Sink<'a> {
     options: &'a PostgresOptions,
     store: Client,
     status: Status,
+    notices: Notices,
+    setup: SetupSource<'a>,
+    /// `--rebuild` has yet to succeed.
+    wants_rebuild: Cell<bool>,
+    /// The transactions of all sinks of the schema at the last examination, by process id.
+    holders: RefCell<HashMap<i32, Observations>>,
     prefetcher: Prefetcher,
     /// Time for statements whose session the watchdog cannot examine.
     unseen_max: Cell<Duration>,
-    /// The eraser has ended the transaction of the writer.
+    /// The eraser or a rebuild has ended the transaction of the writer.
     is_preempted: Cell<bool>,
     failed_erasure: Notify,
+    running_rebuild: Notify,
+    outdated_statistics: Notify,
     /// Why the last retry of erasures has had no connection.
     retry_problem: RefCell<Option<Problem>>,
 }
@@ -56,6 +76,41 @@ struct Sink<'a> {
 impl Sink<'_> {
     async fn connect(&self) -> Result<Database, Problem> {
         Database::connect(self.options).await.inspect_err(|_| self.prefetcher.give_way())
+    }
+
+    async fn keep_running(&self) -> Result<(), Problem> {
+        tokio::select! {
+            written = Writer::new(self, Until::Stopped).run() => written,
+            never = self.assist_writer() => match never {},
+            never = Rebuilder::new(self).run() => match never {},
+        }
+    }
+
+    async fn catch_up(&self) -> Result<(), Problem> {
+        let writing = async {
+            // The rebuild comes first, because the old triggers may refuse the next event.
+            let mut rebuilder = Rebuilder::new(self);
+            tokio::select! {
+                biased;
+                rebuilt = rebuilder.run_requested() => rebuilt?,
+                written = Writer::new(self, Until::Stopped).run() => written?,
+            }
+            Writer::new(self, Until::CaughtUp).run().await
+        };
+        let written = tokio::select! {
+            written = Box::pin(writing) => written,
+            never = self.assist_writer() => match never {},
+        };
+        written.and(Box::pin(eraser::finish(self)).await)
+    }
+
+    async fn assist_writer(&self) -> Infallible {
+        tokio::select! {
+            never = Box::pin(Eraser::new(self).run()) => never,
+            never = Box::pin(self.prefetcher.run(self.options)) => never,
+            never = Box::pin(eraser::keep_retrying(self)) => never,
+            never = Box::pin(statistics::keep_refreshing(self)) => never,
+        }
     }
 }
 
@@ -71,6 +126,7 @@ pub async fn run(
     }
     let registry = Registry::new();
     let status = Status::new(&registry).expect("the names of the metrics are valid and unique");
+    let notices = Notices::new(&registry).expect("the name of the metric is valid and unique");
     let probe = process.probe_listen.map(|address| {
         Probe::start(address, registry).map_err(|error| {
             Cause::InvalidSetting.with(format!("--probe-listen {address}: {error}"))
@@ -81,30 +137,32 @@ pub async fn run(
         options,
         store: store.client()?,
         status,
+        notices,
+        setup: SetupSource::new(options.setup.as_deref())?,
+        wants_rebuild: Cell::new(options.rebuild),
+        holders: RefCell::default(),
         prefetcher: Prefetcher::default(),
         unseen_max: Cell::new(UNSEEN_TIME_FIRST),
         is_preempted: Cell::new(false),
         failed_erasure: Notify::new(),
+        running_rebuild: Notify::new(),
+        outdated_statistics: Notify::new(),
         retry_problem: RefCell::default(),
     };
     tracing::info!(subscription = options.subscription, schema = options.schema, "starting");
     let working = async {
-        let written = tokio::select! {
-            written = Writer::new(&sink).run() => written,
-            never = Eraser::new(&sink).run() => match never {},
-            never = sink.prefetcher.run(options) => match never {},
-            never = eraser::keep_retrying(&sink) => match never {},
-        };
-        let mut erased = Eraser::new(&sink).catch_up().await;
-        while erased.as_ref().is_err_and(|it| it.cause == Cause::ErasureIncomplete)
-            && eraser::retry_failures(&sink, *ERASURE_RETRY_TIMEOUT.end()).await?
-        {
-            erased = Eraser::new(&sink).catch_up().await;
+        if options.until_caught_up {
+            Box::pin(sink.catch_up()).await
+        } else {
+            Box::pin(sink.keep_running()).await
         }
-        written.and(erased)
     };
     let ended = tokio::select! {
-        () = terminated => Ok(()),
+        () = terminated => if options.until_caught_up {
+            Err(Cause::Interrupted.with("a signal has ended the sink before it caught up; the same command continues"))
+        } else {
+            Ok(())
+        },
         ended = working => ended,
         refusal = sink.status.keep_reporting(&sink.store, &options.subscription) => Err(refusal),
     };

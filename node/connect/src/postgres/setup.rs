@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use tokio_postgres::Error;
 use tokio_postgres::error::ErrorPosition;
 use tokio_postgres::types::Type;
 use uuid::Uuid;
@@ -11,76 +12,106 @@ use super::lock::Role;
 use super::url::read_text;
 use crate::problem::{Cause, Problem};
 
-/// Does nothing if the tables exist. Returns a warning if they were created with other SQL.
-pub async fn ensure_tables(
-    database: &Database,
-    file: Option<&Path>,
-) -> Result<Option<Problem>, Problem> {
-    let setup = file.map_or(Ok(String::new()), read_setup);
-    while !database.has_tables().await? {
-        if database.try_begin(Role::Writer).await? {
-            create_tables(database, &setup.clone()?).await?;
-            database.client.batch_execute("COMMIT").await?;
+/// What the schemas of version 0.2.4 lack.
+const STATE_AND_FUNCTIONS: &str = concat!(
+    include_str!("sql/state.sql"),
+    include_str!("sql/setup.sql"),
+    include_str!("sql/removal.sql"),
+    include_str!("sql/wait.sql")
+);
+
+#[derive(Debug, Clone)]
+pub struct Setup {
+    text: String,
+    /// Ignores the kind and amount of white space.
+    pub digest: String,
+}
+
+#[derive(Debug)]
+pub enum SetupSource<'a> {
+    File(&'a Path),
+    /// A pipe can be read only once.
+    Fixed(Setup),
+}
+
+impl<'a> SetupSource<'a> {
+    pub fn new(file: Option<&'a Path>) -> Result<Self, Problem> {
+        match file {
+            None => Ok(Self::Fixed(Setup::new(String::new()))),
+            Some(pipe) if pipe.exists() && !pipe.is_file() && !pipe.is_dir() => {
+                Self::File(pipe).read().map(Self::Fixed)
+            }
+            Some(file) => Ok(Self::File(file)),
         }
     }
-    let saved = database.read_checkpoint("setup_digest").await?;
-    let is_changed = file.is_some() && !setup.is_ok_and(|setup| digest_of(&setup) == saved);
-    Ok(is_changed.then(|| {
-        Cause::SetupChanged.with(format!(
-            "the setup has changed or disappeared since the schema {} was created, and does not run again; use a new schema, or \
-             apply the change by hand",
-            database.schema
-        ))
-    }))
+
+    pub fn read(&self) -> Result<Setup, Problem> {
+        let file = match self {
+            Self::File(file) => file,
+            Self::Fixed(setup) => return Ok(setup.clone()),
+        };
+        let text = read_text(file)?;
+        if text.trim().is_empty() {
+            return Err(
+                Cause::InvalidSetting.with(format!("the setup {} is empty", file.display()))
+            );
+        }
+        Ok(Setup::new(text))
+    }
 }
 
-/// Ignores the kind and amount of white space.
-fn digest_of(setup: &str) -> String {
-    let words: Vec<&str> = setup.split_whitespace().collect();
-    Uuid::new_v5(&Uuid::nil(), words.join(" ").as_bytes()).to_string()
+impl Setup {
+    fn new(text: String) -> Self {
+        let words: Vec<&str> = text.split_whitespace().collect();
+        let digest = Uuid::new_v5(&Uuid::nil(), words.join(" ").as_bytes()).to_string();
+        Self { text, digest }
+    }
+
+    /// The schema `target` must be first in the `search_path`.
+    pub async fn create_tables(&self, database: &Database, target: &str) -> Result<(), Error> {
+        let Database { client, schema, .. } = database;
+        client.batch_execute(&include_str!("sql/tables.sql").replace("{schema}", target)).await?;
+        let insert = format!("INSERT INTO {target}.checkpoint (setup_digest) VALUES ($1)");
+        client.execute_typed(&insert, &[(&self.digest, Type::TEXT)]).await?;
+        let run = format!("SELECT {schema}.reckon_run_setup($1, '{target}')");
+        client.execute_typed(&run, &[(&self.text, Type::TEXT)]).await.map(drop)
+    }
 }
 
-fn read_setup(file: &Path) -> Result<String, Problem> {
-    let empty = || Cause::InvalidSetting.with(format!("the setup {} is empty", file.display()));
-    Some(read_text(file)?).filter(|it| !it.trim().is_empty()).ok_or_else(empty)
-}
-
-async fn create_tables(database: &Database, setup: &str) -> Result<(), Problem> {
-    let Database { client, schema, .. } = database;
-    // Another sink may have created them during the wait for the lock. `to_regclass` would use an outdated cache.
-    let name = schema.trim_matches('"');
-    if database
-        .is_true(
-            "EXISTS (SELECT FROM pg_tables WHERE schemaname = $1 AND tablename = 'checkpoint')",
-            name,
-        )
-        .await?
-    {
+/// Creates the tables, or adds to those of version 0.2.4 what they lack.
+pub async fn ensure_tables(database: &Database, source: &SetupSource<'_>) -> Result<(), Problem> {
+    if database.has_table("checkpoint").await? && database.has_table("reckon_state").await? {
         return Ok(());
     }
-    database.refuse_running_restore().await?;
-    // `IF NOT EXISTS` needs the right to create schemas also for an existing one.
-    if database.is_true("to_regnamespace($1) IS NULL", schema).await? {
-        client.batch_execute(&format!("CREATE SCHEMA {schema}")).await?;
+    while !database.try_begin(Role::Writer).await? {}
+    // Another sink may have created them during the wait for the lock.
+    if !database.has_table("checkpoint").await? {
+        create_schema(database, &source.read()?).await?;
+    } else if !database.has_table("reckon_state").await? {
+        database.read_checkpoint("changes").await?;
+        act_as_owner(database).await?;
+        database.run_script(STATE_AND_FUNCTIONS).await?;
+        database.run_script(include_str!("sql/adopt.sql")).await?;
     }
-    client.batch_execute(&include_str!("tables.sql").replace("{schema}", schema)).await?;
-    let insert = format!("INSERT INTO {schema}.checkpoint (setup_digest) VALUES ($1)");
-    client.execute_typed(&insert, &[(&digest_of(setup), Type::TEXT)]).await?;
-    // `EXECUTE` refuses a `COMMIT`, which would leave the tables with half of their triggers after an error.
-    client
-        .execute_typed("SELECT set_config('reckon.setup', $1, true)", &[(&setup, Type::TEXT)])
-        .await?;
-    let executed =
-        client.batch_execute("DO $$ BEGIN EXECUTE current_setting('reckon.setup'); END $$").await;
-    executed.map_err(|error| describe_failure(error, setup))
+    Ok(database.client.batch_execute("COMMIT").await?)
 }
 
-fn describe_failure(error: tokio_postgres::Error, setup: &str) -> Problem {
-    let place = match error.as_db_error().and_then(|it| it.position()) {
-        Some(ErrorPosition::Internal { position, query }) if query == setup => {
+/// Gives the new objects of this transaction to the owner of the tables, also if an administrator runs the sink.
+pub async fn act_as_owner(database: &Database) -> Result<(), Error> {
+    let assume = "SELECT set_config('role', tableowner, true) FROM pg_tables
+        WHERE schemaname = '{name}' AND tablename = 'events' AND pg_has_role(tableowner, 'MEMBER')";
+    database.run_script(assume).await
+}
+
+pub fn describe_failure(error: Error) -> Problem {
+    // A statement within a function or a `DO` block has a further line of context.
+    let direct =
+        error.as_db_error().filter(|it| it.where_().is_some_and(|it| it.lines().count() == 1));
+    let place = match direct.and_then(|it| it.position()) {
+        Some(ErrorPosition::Internal { position, query }) => {
             format!(
                 " in line {}",
-                1 + setup.chars().take(*position as usize).filter(|it| *it == '\n').count()
+                1 + query.chars().take(*position as usize).filter(|it| *it == '\n').count()
             )
         }
         _ => String::new(),
@@ -90,4 +121,25 @@ fn describe_failure(error: tokio_postgres::Error, setup: &str) -> Problem {
         if message.contains("transaction commands") { "; remove BEGIN and COMMIT" } else { "" };
     let cause = if cause == Cause::DatabaseRefused { Cause::SetupFailed } else { cause };
     cause.with(format!("the setup failed{place}, and nothing was created: {message}{hint}"))
+}
+
+async fn create_schema(database: &Database, setup: &Setup) -> Result<(), Problem> {
+    let schema = &database.schema;
+    database.refuse_running_restore().await?;
+    // `IF NOT EXISTS` needs the right to create schemas also for an existing one.
+    if database.is_true("to_regnamespace($1) IS NULL", schema).await? {
+        database.run_script("CREATE SCHEMA {schema}").await?;
+    }
+    // A user may have dropped only the other tables, to fill them again.
+    if !database.has_table("reckon_state").await? {
+        database.run_script(STATE_AND_FUNCTIONS).await?;
+    }
+    let objects = format!("SELECT name FROM {schema}.reckon_objects('{schema}')");
+    let earlier = database.for_keys(&objects, &[]).await?;
+    setup.create_tables(database, schema).await.map_err(describe_failure)?;
+    let record = format!(
+        "UPDATE {schema}.reckon_state SET setup_objects = ARRAY({objects} EXCEPT SELECT unnest($1))"
+    );
+    database.for_keys(&record, &earlier).await?;
+    Ok(())
 }

@@ -1,7 +1,7 @@
 //! Asks PostgreSQL, on another connection, why an answer is late.
 //!
 //! A timeout cannot tell a lost connection from a slow trigger or a lock. The first needs a new connection, and the
-//! others a report.
+//! others a report. Only the watchdog ends silent sessions: its own, and those of other sinks of the schema.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -9,9 +9,11 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::Sink;
-use super::activity::{self, Activity};
+use super::activity::{self, Activity, Session};
 use super::database::{Database, silent};
-use crate::limits::{DATABASE_TIMEOUT, TRANSFER_TIME_MAX, UNSEEN_TIME_FIRST, WATCHDOG_INTERVAL};
+use crate::limits::{
+    DATABASE_TIMEOUT, HOLDER_SILENCE_MAX, TRANSFER_TIME_MAX, UNSEEN_TIME_FIRST, WATCHDOG_INTERVAL,
+};
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
 
@@ -22,13 +24,15 @@ pub enum Work {
     /// The eraser reads its state.
     Poll,
     Erasure,
-    /// Its failed erasure is reported already.
-    Retry,
+    /// A rebuild has the lock of the schema.
+    Switch,
+    /// It may take long, or its cause is reported already.
+    Background,
 }
 
 /// The last activity of a session, and when it was first seen.
 #[derive(Debug, Default)]
-struct Observations(Option<(Activity, Instant)>);
+pub struct Observations(Option<(Activity, Instant)>);
 
 impl Sink<'_> {
     /// Runs `statements`, which must wait only for this connection. Fails if it is lost.
@@ -44,42 +48,78 @@ impl Sink<'_> {
             lost = self.detect_loss(database, work) => Err(lost.into()),
         };
         // The eraser replaces its problem after each round.
-        if work == Work::Events {
-            self.status.set_problem(Part::SlowEvents, None);
+        match work {
+            Work::Events => self.status.set_problem(Part::SlowEvents, None),
+            Work::Switch => self.status.set_problem(Part::SlowSwitch, None),
+            Work::Poll | Work::Erasure | Work::Background => {}
         }
         done
     }
 
     async fn detect_loss(&self, database: &Database, work: Work) -> Problem {
-        let (started, mut observations) = (Instant::now(), Observations::default());
+        let mut started = Instant::now();
         let mut last_seen = started;
+        let mut observations = Observations::default();
         loop {
             sleep(WATCHDOG_INTERVAL).await;
-            let delay = match Box::pin(self.examine(database)).await {
-                Ok(activity) => {
+            let examining =
+                timeout(DATABASE_TIMEOUT, Box::pin(self.examine(database.id, &mut observations)));
+            let delay = match examining
+                .await
+                .unwrap_or_else(|_elapsed| Err(silent(DATABASE_TIMEOUT)))
+            {
+                Ok(None) => {
+                    return Cause::DatabaseUnavailable
+                        .with("a connection to PostgreSQL no longer transmits");
+                }
+                Ok(Some(activity)) => {
                     last_seen = Instant::now();
                     self.unseen_max.set(UNSEEN_TIME_FIRST);
-                    let delay = activity.describe_delay();
-                    if observations.show_loss(activity, last_seen) {
-                        return Cause::DatabaseUnavailable
-                            .with("a connection to PostgreSQL no longer transmits");
-                    }
-                    delay
+                    activity.describe_delay()
                 }
                 Err(problem) if give_up(work, last_seen.elapsed(), &self.unseen_max) => {
                     return problem;
                 }
-                Err(problem) => format!("its examination has failed: {}", problem.message),
+                Err(problem) => Some(format!("its examination has failed: {}", problem.message)),
             };
-            if started.elapsed() >= self.options.slow_after() {
-                self.report_delay(work, &delay);
+            match delay {
+                None => started = Instant::now(),
+                Some(delay) if started.elapsed() >= self.options.slow_after() => {
+                    self.report_delay(work, &delay)
+                }
+                Some(_) => {}
             }
         }
     }
 
-    async fn examine(&self, database: &Database) -> Result<Activity, Problem> {
-        let reading = async { activity::read(&self.connect().await?, database.id).await };
-        timeout(DATABASE_TIMEOUT, reading).await.map_err(|_elapsed| silent(DATABASE_TIMEOUT))?
+    /// Ends the silent sessions. Returns the activity of the connection `id`, unless it is one of them.
+    async fn examine(
+        &self,
+        id: u32,
+        observations: &mut Observations,
+    ) -> Result<Option<Activity>, Problem> {
+        let examiner = self.connect().await?;
+        let (own, others) = activity::read(&examiner, id).await?;
+        for session in self.find_silent(others, own.pid) {
+            session.end(&examiner).await?;
+        }
+        if observations.show_loss(own.activity.clone(), Instant::now(), WATCHDOG_INTERVAL) {
+            return own.end(&examiner).await.map(|()| None);
+        }
+        Ok(Some(own.activity))
+    }
+
+    fn find_silent(&self, mut sessions: Vec<Session>, own_pid: i32) -> Vec<Session> {
+        let mut holders = self.holders.borrow_mut();
+        holders.retain(|&pid, _| pid == own_pid || sessions.iter().any(|it| it.pid == pid));
+        sessions.retain(|Session { pid, activity }| {
+            holders.entry(*pid).or_default().show_loss(
+                activity.clone(),
+                Instant::now(),
+                HOLDER_SILENCE_MAX,
+            )
+        });
+        sessions
     }
 
     fn report_delay(&self, work: Work, delay: &str) {
@@ -89,7 +129,10 @@ impl Sink<'_> {
                 (Part::Erasures, Cause::DatabaseUnavailable, "a read of the sink's tables")
             }
             Work::Erasure => (Part::Erasures, Cause::ErasureIncomplete, "an erasure"),
-            Work::Retry => return,
+            Work::Switch => {
+                (Part::SlowSwitch, Cause::DatabaseUnavailable, "the begin or end of a rebuild")
+            }
+            Work::Background => return,
         };
         let message =
             format!("{what} takes more than {} s; {delay}", self.options.slow_after().as_secs());
@@ -111,13 +154,19 @@ fn give_up(work: Work, unseen: Duration, unseen_max: &Cell<Duration>) -> bool {
 }
 
 impl Observations {
-    /// Whether the server keeps waiting for the sink, which waits for the server.
-    fn show_loss(&mut self, activity: Activity, now: Instant) -> bool {
+    /// Whether the server keeps waiting for the sink.
+    fn show_loss(&mut self, activity: Activity, now: Instant, idle_max: Duration) -> bool {
         self.0.take_if(|(last, _)| *last != activity);
         match self.0.get_or_insert((activity, now)) {
-            (Activity::Idle { .. }, since) => now - *since >= WATCHDOG_INTERVAL,
+            (Activity::Idle { .. }, since) => now - *since >= idle_max,
             (Activity::Transferring { .. }, since) => now - *since >= TRANSFER_TIME_MAX,
-            (Activity::Blocked { .. } | Activity::Replicating | Activity::Running, _) => false,
+            (
+                Activity::Queued
+                | Activity::Blocked { .. }
+                | Activity::Replicating
+                | Activity::Running,
+                _,
+            ) => false,
         }
     }
 }
@@ -159,9 +208,13 @@ mod tests {
             (Activity::Running, Activity::Running, 60, false),
         ] {
             let (mut observations, start) = (Observations::default(), Instant::now());
-            assert!(!observations.show_loss(first, start));
+            assert!(!observations.show_loss(first, start, WATCHDOG_INTERVAL));
             let later = start + Duration::from_secs(after_s);
-            assert_eq!(observations.show_loss(second, later), is_lost, "{observations:?}");
+            assert_eq!(
+                observations.show_loss(second, later, WATCHDOG_INTERVAL),
+                is_lost,
+                "{observations:?}"
+            );
         }
     }
 }

@@ -8,19 +8,14 @@
 
 use std::time::Duration;
 
-use futures::TryFutureExt as _;
-use futures::future::try_join;
 use reckon_api::v1;
 use tokio::time::{Instant, sleep};
-use tokio_postgres::Statement;
-use tokio_postgres::types::Type;
 
 use super::database::Database;
-use super::encoder::to_bigint;
-use super::errors::without_data;
 use super::lock::Role;
+use super::rows::Rows;
 use super::watchdog::Work;
-use super::{Sink, rows, setup};
+use super::{Sink, setup};
 use crate::backlog::{Backlog, Checkpoint};
 use crate::inbox::Inbox;
 use crate::limits::{
@@ -30,8 +25,16 @@ use crate::limits::{
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Until {
+    /// Or until a problem repeats.
+    CaughtUp,
+    Stopped,
+}
+
 pub struct Writer<'a> {
     sink: &'a Sink<'a>,
+    until: Until,
     /// The checkpoint in the table, as this writer last saw it.
     saved: String,
     changes_max: usize,
@@ -62,9 +65,10 @@ impl<E: Into<Problem>> From<E> for Interruption {
 }
 
 impl<'a> Writer<'a> {
-    pub const fn new(sink: &'a Sink<'a>) -> Self {
+    pub const fn new(sink: &'a Sink<'a>, until: Until) -> Self {
         Self {
             sink,
+            until,
             saved: String::new(),
             changes_max: *TRANSACTION_CHANGES.start(),
             cuts: [0; 3],
@@ -75,7 +79,6 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Returns only with `--until-caught-up`.
     pub async fn run(mut self) -> Result<(), Problem> {
         let sink = self.sink;
         loop {
@@ -87,7 +90,7 @@ impl<'a> Writer<'a> {
             // A single failure is no alarm: another sink may have overtaken this one, or ended its transaction.
             match self.pause {
                 None => tracing::info!(%problem, "retrying"),
-                Some(_) if sink.options.until_caught_up => return Err(problem),
+                Some(_) if self.until == Until::CaughtUp => return Err(problem),
                 Some(_) => sink.status.set_problem(Part::Events, Some(problem)),
             }
             let pause =
@@ -98,22 +101,23 @@ impl<'a> Writer<'a> {
     }
 
     async fn use_connection(&mut self) -> Result<(), Problem> {
-        let Sink { options, status, .. } = self.sink;
         let database = self.sink.connect().await?;
-        if !self.watch(&database, database.has_tables()).await? {
+        if !self.watch(&database, database.has_table("checkpoint")).await? {
             // A misspelt subscription or a missing right must leave no schema behind.
             self.saved.clear();
             self.open_inbox().next().await?;
         }
-        status.set_problem(
-            Part::Setup,
-            self.watch(&database, setup::ensure_tables(&database, options.setup.as_deref()))
-                .await?,
-        );
+        self.watch(&database, setup::ensure_tables(&database, &self.sink.setup)).await?;
+        self.watch(&database, self.note_options(&database)).await?;
         loop {
             self.saved = self.read_checkpoint(&database).await?;
             let is_fenced = match self.follow(&database).await {
                 Ok(()) => return Ok(()),
+                Err(Interruption::Failed(problem)) if problem.cause == Cause::HistoryChanged => {
+                    self.watch(&database, database.roll_back()).await?;
+                    self.watch(&database, database.withdraw_checkpoint(&self.saved)).await?;
+                    return Err(problem);
+                }
                 Err(Interruption::Failed(problem)) => return Err(problem),
                 Err(interruption) => matches!(interruption, Interruption::Fenced),
             };
@@ -124,6 +128,20 @@ impl<'a> Writer<'a> {
         }
     }
 
+    async fn note_options(&self, database: &Database) -> Result<(), Problem> {
+        let Database { client, schema, .. } = database;
+        let keeps = self.sink.options.keep_removed;
+        let record = format!(
+            "UPDATE {schema}.reckon_state SET keeps_removed = {keeps} WHERE keeps_removed <> {keeps}"
+        );
+        if client.execute_typed(&record, &[]).await? > 0 && !keeps {
+            tracing::warn!(
+                "the schema was filled with --keep-removed, which is off now: kept rows stay until the next removal in their stream"
+            );
+        }
+        Ok(())
+    }
+
     /// Waits while another sink advances.
     async fn stand_by(&mut self, database: &Database) -> Result<(), Problem> {
         tracing::debug!("another sink writes to this schema");
@@ -132,7 +150,7 @@ impl<'a> Writer<'a> {
         self.sink.status.note_progress(0);
         loop {
             let saved = self.read_checkpoint(database).await?;
-            if saved == self.saved || self.sink.options.until_caught_up {
+            if saved == self.saved || self.until == Until::CaughtUp {
                 return Ok(());
             }
             self.saved = saved;
@@ -149,18 +167,19 @@ impl<'a> Writer<'a> {
     }
 
     fn open_inbox(&self) -> Inbox {
-        let Sink { options, store, .. } = self.sink;
-        Inbox::open(store.follow_changes(v1::FollowChangesRequest {
+        let Sink { options, store, notices, .. } = self.sink;
+        let request = v1::FollowChangesRequest {
             subscription: Some(options.subscription.as_str().into()),
             checkpoint: self.saved.clone(),
             upcast: options.upcast,
             accept_incomplete: options.accept_incomplete,
-            ..Default::default()
-        }))
+            keep_removed: options.keep_removed,
+        };
+        Inbox::open(store.follow_changes(request), notices.clone())
     }
 
     async fn follow(&mut self, database: &Database) -> Result<(), Interruption> {
-        let Sink { options, status, .. } = self.sink;
+        let status = &self.sink.status;
         let mut inbox = self.open_inbox();
         let mut backlog = Backlog::default();
         backlog.push(inbox.next().await?.ok_or(Interruption::Again)?);
@@ -171,6 +190,7 @@ impl<'a> Writer<'a> {
         {
             // The eraser starts at the very first checkpoint, so it must not be merged with later ones.
             self.begin(database).await?;
+            self.watch(database, database.note_restore(&self.saved, &first.text)).await?;
             self.commit(database, &first, true).await?;
             if has_failed {
                 status.note_durable(first);
@@ -184,7 +204,9 @@ impl<'a> Writer<'a> {
                 self.compare_checkpoint(&self.read_checkpoint(database).await?)?;
                 continue;
             }
-            if self.write(database, &mut inbox, &mut backlog).await? && options.until_caught_up {
+            if self.write(database, &mut inbox, &mut backlog).await?
+                && self.until == Until::CaughtUp
+            {
                 return Ok(());
             }
         }
@@ -198,7 +220,7 @@ impl<'a> Writer<'a> {
         backlog: &mut Backlog,
     ) -> Result<bool, Interruption> {
         let started = Instant::now();
-        let copy = self.begin(database).await?;
+        let mut rows = self.begin(database).await?;
         let (begin, mut events, mut positions) = (started.elapsed(), 0, None);
         let end = loop {
             while backlog.is_empty() {
@@ -209,8 +231,7 @@ impl<'a> Writer<'a> {
             positions = chunk.positions().or(positions);
             self.sink.prefetcher.request(&chunk.changes);
             let (size, keeps_removed) = (chunk.changes.len(), self.sink.options.keep_removed);
-            let applying =
-                rows::apply(database, &copy, chunk.changes, keeps_removed, || inbox.fill(backlog));
+            let applying = rows.apply(chunk.changes, keeps_removed, || inbox.fill(backlog));
             let applied = self.watch(database, applying).await;
             events += applied.map_err(|problem| self.locate(problem, positions))?;
             self.changes_max = adapt_size(self.changes_max, size, started.elapsed(), self.overhead);
@@ -218,13 +239,12 @@ impl<'a> Writer<'a> {
                 break end;
             }
         };
-        // After the commit, a pooler may use another session.
-        drop(copy);
+        let verified = self.watch(database, rows.close()).await;
+        verified.map_err(|problem| self.locate(problem, positions))?;
         let started = Instant::now();
         let is_durable = end.caught_up
             || backlog.is_empty()
             || self.unsynced_since.is_some_and(|it| it.elapsed() >= DURABLE_COMMIT_INTERVAL);
-        // Deferred triggers run now.
         self.commit(database, &end, is_durable)
             .await
             .map_err(|problem| self.locate(problem, positions))?;
@@ -237,27 +257,26 @@ impl<'a> Writer<'a> {
         Ok(end.caught_up)
     }
 
-    /// Returns the prepared `COPY`.
-    async fn begin(&self, database: &Database) -> Result<Statement, Interruption> {
-        let attempt = async || -> Result<Option<Statement>, Interruption> {
-            // In one round trip. Without the lock, the server refuses the other two.
-            let (has_lock, read, copy) = futures::join!(
-                database.try_begin(Role::Writer),
-                database.lock_checkpoint("changes"),
-                rows::prepare_copy(database)
-            );
-            if !has_lock? {
-                return Ok(None);
+    async fn begin<'d>(&self, database: &'d Database) -> Result<Rows<'d>, Interruption>
+    where
+        'a: 'd,
+    {
+        let notices = &self.sink.notices;
+        let beginning = async {
+            loop {
+                // In one round trip. Without the lock, the server refuses the other two.
+                let (has_lock, read, rows) = futures::join!(
+                    database.try_begin(Role::Writer),
+                    database.lock_checkpoint("changes"),
+                    Rows::open(database, notices)
+                );
+                if has_lock? {
+                    self.compare_checkpoint(&read?)?;
+                    return Ok(rows?);
+                }
             }
-            self.compare_checkpoint(&read?)?;
-            Ok(Some(copy?))
         };
-        loop {
-            // Each attempt is watched alone: the holder of the lock reports its own delay.
-            if let Some(copy) = self.watch(database, attempt()).await? {
-                return Ok(copy);
-            }
-        }
+        self.watch(database, beginning).await
     }
 
     fn compare_checkpoint(&self, read: &str) -> Result<(), Interruption> {
@@ -274,26 +293,8 @@ impl<'a> Writer<'a> {
         checkpoint: &Checkpoint,
         is_durable: bool,
     ) -> Result<(), Problem> {
-        let Database { client, schema, .. } = database;
-        let statement = format!(
-            "UPDATE {schema}.checkpoint
-             SET changes = $1, next_position = $2, caught_up = $3, erasures = coalesce(nullif(erasures, ''), $1),
-                 table_id = tableoid"
-        );
-        let Checkpoint { text, next_position, caught_up } = checkpoint;
-        let next_position = to_bigint(*next_position);
-        let parameters = [
-            (text as _, Type::TEXT),
-            (&next_position as _, Type::INT8),
-            (caught_up as _, Type::BOOL),
-        ];
-        let commit =
-            if is_durable { "COMMIT" } else { "SET LOCAL synchronous_commit = off; COMMIT" };
-        // Also one round trip. If the update fails, the server commits nothing.
-        let committing =
-            try_join(client.execute_typed(&statement, &parameters), client.batch_execute(commit));
-        self.watch(database, committing.map_err(without_data)).await?;
-        self.saved.clone_from(text);
+        self.watch(database, database.commit_checkpoint(checkpoint, is_durable)).await?;
+        self.saved.clone_from(&checkpoint.text);
         self.unsynced_since =
             (!is_durable).then(|| self.unsynced_since.unwrap_or_else(Instant::now));
         Ok(())
@@ -324,7 +325,7 @@ impl<'a> Writer<'a> {
 }
 
 /// The size of the next chunk, after one whose changes took the time `work`.
-fn adapt_size(current: usize, changes: usize, work: Duration, overhead: Duration) -> usize {
+pub fn adapt_size(current: usize, changes: usize, work: Duration, overhead: Duration) -> usize {
     let intended = (overhead * TRANSACTION_OVERHEAD_FACTOR)
         .clamp(*TRANSACTION_TIME.start(), *TRANSACTION_TIME.end());
     let fitting = (changes as u128 * intended.as_micros() / work.as_micros().max(1)) as usize;

@@ -26,10 +26,10 @@ async fn read_models_work_as_documented() {
     page.start_next("starting").await;
     let printed = page.run_until("reckon subscription create orders-by-hand").await;
     assert_contains(&printed, &[page.blocks("text")[0]]);
-    assert_eq!(database.query("TABLE orders ORDER BY id").await, page.blocks("text")[0].trim());
+    assert_contains(&printed, &[page.blocks("text")[1]]);
 
     let printed = page.run_rest().await;
-    assert_contains(&printed, &page.blocks("text")[1].lines().collect::<Vec<_>>());
+    assert_contains(&printed, &page.blocks("text")[2].lines().collect::<Vec<_>>());
     assert!(printed.ends_with("\n120.00\n"), "{printed}");
     assert_contains(&reckon(node, &["aggregate", "orders-1", "--sum", "total"]), &["120"]);
     reckon(node, &["stream", "delete", "orders-1", "--yes"]);

@@ -72,7 +72,7 @@ async fn run_with_kills(seed: u64, rounds: usize) {
 }
 
 /// Returns the number of appended events.
-async fn change_streams(
+pub async fn change_streams(
     client: &Client,
     seed: u64,
     appends: &Cell<usize>,

@@ -109,3 +109,47 @@ async fn restored_database_stops_if_events_are_gone() {
         fixture.assert_equals_export(&fixture.store).await;
     }
 }
+
+#[tokio::test]
+async fn wait_succeeds_only_in_history_of_append() {
+    let Some(fixture) = Fixture::start(1, "").await else { return };
+    let database = &fixture.database;
+    let append = |store: &Store, kind: &str| {
+        let answer: serde_json::Value =
+            run(&store.nodes[0], &format!("append a --type {kind} -o json")).parse().unwrap();
+        format!("{}, {}", answer["last_position"], answer["epoch_us"])
+    };
+    let wait = async |append: &str, timeout: &str| {
+        database
+            .try_query(&format!("SELECT model.wait_for_append({append}, '{timeout}')"))
+            .await
+            .map(drop)
+    };
+    let location = format!("file://{}/backups", fixture.folder.path().display());
+    fixture.reckon("subscription create orders --event-type Ordered");
+    let kept = append(&fixture.store, "Ordered");
+    fixture.reckon(&format!("backup create --to {location}"));
+    fixture.catch_up("orders").await.unwrap();
+    let unselected = [(); 5].map(|()| append(&fixture.store, "Other"));
+    assert_fails(wait(&unselected[4], "20 ms").await, &["lacks the append"]);
+    assert_fails(wait("NULL, 1", "0").await, &["last_position is NULL"]);
+    tokio::try_join!(wait(&unselected[4], "1 min"), fixture.catch_up("orders")).unwrap();
+    let lost = append(&fixture.store, "Ordered");
+
+    // The checkpoint is beyond this position, and no sink has seen the restore.
+    let second = restore(&location, "second").await;
+    let new = append(&second, "Ordered");
+    assert_fails(wait(&new, "20 ms").await, &["lacks the append"]);
+    fixture.catch_up_with(&second, "orders").await.unwrap();
+    wait(&kept, "0").await.unwrap();
+    wait(&new, "0").await.unwrap();
+    assert_fails(wait(&lost, "1 min").await, &["HistoryChanged"]);
+
+    assert_fails(fixture.catch_up("orders").await, &["HistoryChanged"]);
+    assert_eq!(
+        database.query("SELECT next_position, caught_up FROM model.checkpoint").await,
+        "0|f"
+    );
+    fixture.catch_up_with(&second, "orders").await.unwrap();
+    wait(&new, "0").await.unwrap();
+}

@@ -5,7 +5,9 @@ mod changes;
 mod crashes;
 mod delays;
 mod dumps;
+mod effects;
 mod histories;
+mod rebuilds;
 mod stops;
 mod values;
 
@@ -72,13 +74,21 @@ impl Fixture {
         self.command(&self.store, arguments).stderr(Stdio::null()).spawn().unwrap()
     }
 
-    /// Returns the last line of the sink if it fails.
-    async fn catch_up_with(&self, store: &Store, arguments: &str) -> Result<(), String> {
+    /// Returns the log of the sink, or its last line if it fails.
+    async fn run_sink(&self, store: &Store, arguments: &str) -> Result<String, String> {
         let ran = self.command(store, arguments).arg("--until-caught-up").output();
         let ran = tokio::time::timeout(reckon_testkit::DEADLINE, ran).await.unwrap().unwrap();
         let log = String::from_utf8(ran.stderr).unwrap();
         assert!(!log.contains("secret"), "{log}");
-        if ran.status.success() { Ok(()) } else { Err(log.lines().last().unwrap().to_owned()) }
+        if ran.status.success() { Ok(log) } else { Err(log.lines().last().unwrap().to_owned()) }
+    }
+
+    async fn read_log(&self, arguments: &str) -> String {
+        self.run_sink(&self.store, arguments).await.unwrap()
+    }
+
+    async fn catch_up_with(&self, store: &Store, arguments: &str) -> Result<(), String> {
+        self.run_sink(store, arguments).await.map(drop)
     }
 
     async fn catch_up(&self, arguments: &str) -> Result<(), String> {

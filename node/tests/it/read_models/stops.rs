@@ -244,6 +244,11 @@ async fn wrong_settings_name_their_cause() {
         (String::new(), ";", ["InvalidSetting", "must have the form"]),
         (url.clone(), "", ["InvalidSetting", "is empty"]),
         (url.clone(), "CREATE TABLE a ();\nCREATE TABEL b ()", ["SetupFailed", "in line 2"]),
+        (
+            url.clone(),
+            "ALTER TABLE events ALTER data SET NOT NULL",
+            ["SetupFailed", "must allow null"],
+        ),
         (url.clone(), "CREATE TABLE a (); COMMIT", ["SetupFailed", "remove BEGIN and COMMIT"]),
     ] {
         fixture.write("url", &url);

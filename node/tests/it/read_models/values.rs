@@ -42,6 +42,7 @@ async fn texts_stay_values_and_odd_json_becomes_bytes() {
         "\u{feff}{}",
         &nested(1_000),
     ];
+    // The first four also become `jsonb`, with U+FFFD.
     let refused = [
         r#"{"\u0000":1}"#,
         r#""\ud83d""#,
@@ -67,10 +68,27 @@ async fn texts_stay_values_and_odd_json_becomes_bytes() {
     append(&client, &["user-2"], &events).await;
     fixture.catch_up("all").await.unwrap();
     let forms = "SELECT count(data), count(metadata), sum(length(data_bytes)), count(metadata_bytes) FROM model.events WHERE stream = 'user-2'";
-    assert_eq!(database.query(forms).await, format!("6|6|{}|13", refused.concat().len() + 4));
+    assert_eq!(database.query(forms).await, format!("10|10|{}|13", refused.concat().len() + 4));
 
     fixture.reckon("stream delete user-2 --yes");
     fixture.reckon("erase --stream user-2 --yes");
     fixture.catch_up("all --keep-removed").await.unwrap();
-    assert_eq!(database.query(forms).await, "0|6||13");
+    assert_eq!(database.query(forms).await, "0|10||13");
+}
+
+#[tokio::test]
+async fn altered_events_and_options_give_notices() {
+    let Some(fixture) = Fixture::start(1, "").await else { return };
+    assert!(!fixture.read_log("all --keep-removed").await.contains("WARN"));
+    fixture.reckon(r#"append a --type Paid --data {"note":"secret\u0000","total":12}"#);
+    fixture.reckon(r#"schema create Paid --version 2 --upcast 1={"data":{"n":event.data.absent}}"#);
+    append(&fixture.store.connect(), &["b"], &[event("1e999999")]).await;
+    let log = fixture.read_log("all --upcast").await;
+    for notice in ["JsonRepaired", "JsonRefused", "UpcastFailed", "--keep-removed"] {
+        assert!(log.contains(notice), "{notice}: {log}");
+    }
+    assert_eq!(
+        fixture.database.query("SELECT sum((data->'total')::int) FROM model.events").await,
+        "12"
+    );
 }

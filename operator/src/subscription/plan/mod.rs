@@ -220,6 +220,10 @@ fn reported_standing(observed: &Observed) -> Option<Standing> {
     };
     let find = |known: &[&'static str]| known.iter().copied().find(|it| *it == problem.reason);
     Some(match find(&reason::SINK_OUTAGES) {
+        _ if problem.reason == reason::REBUILDING => Standing::working(
+            reason::REBUILDING,
+            format!("The setup has changed: {}.", problem.message),
+        ),
         _ if problem.is_warning => Standing::settled(
             reason::SINK_READY,
             format!("The sink works, but {}.", problem.message),

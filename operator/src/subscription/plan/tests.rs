@@ -287,6 +287,8 @@ fn reported_problem_becomes_the_condition() {
         (0, None, (Outcome::Working, reason::SINK_STARTING)),
         (1, None, (Outcome::Settled, reason::REGISTERED)),
         (1, Some(("SetupChanged", true)), (Outcome::Settled, reason::REGISTERED)),
+        (1, Some(("Rebuilding", true)), (Outcome::Working, reason::REBUILDING)),
+        (1, Some(("RebuildFailed", false)), (Outcome::Stalled, "RebuildFailed")),
         (1, Some(("DatabaseUnavailable", false)), (Outcome::Working, "DatabaseUnavailable")),
         (1, Some(("HistoryChanged", false)), (Outcome::Stalled, "HistoryChanged")),
         (1, Some(("no valid reason", false)), (Outcome::Stalled, reason::SINK_STUCK)),

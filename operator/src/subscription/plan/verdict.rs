@@ -32,12 +32,15 @@ pub mod reason {
     pub const SINK_GONE: &str = "SinkGone";
     /// Problems that a sink reports, and that can end without a person.
     pub const SINK_OUTAGES: [&str; 2] = ["DatabaseUnavailable", "StoreUnavailable"];
+    /// The old tables of a sink serve while it fills those of a changed setup.
+    pub const REBUILDING: &str = "Rebuilding";
     /// The other problems that a sink reports.
-    pub const SINK_STOPS: [&str; 10] = [
+    pub const SINK_STOPS: [&str; 11] = [
         "InvalidSetting",
         "DatabaseRefused",
         "MissingRight",
         "SetupFailed",
+        "RebuildFailed",
         "TriggerFailed",
         "ErasureIncomplete",
         "HistoryChanged",

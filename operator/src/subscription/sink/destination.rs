@@ -130,6 +130,7 @@ fn postgres_container(postgres: &Postgres, connect_image: &str) -> Container {
             postgres.trusted_certificates.is_some(),
             format!("--postgres-ca-file={}/ca.crt", pod::TRUSTED_FOLDER),
         ),
+        (postgres.rebuild == Some(true), "--rebuild".to_owned()),
         (postgres.keep_removed, "--keep-removed".to_owned()),
         (postgres.accept_incomplete, "--accept-incomplete".to_owned()),
         (postgres.upcast, "--upcast".to_owned()),

@@ -1,0 +1,49 @@
+//! Fills in the placeholders of the scripts in `sql/`.
+
+use tokio_postgres::Error;
+use uuid::Uuid;
+
+use super::clearing::{CLEAR, IS_READABLE};
+use super::database::Database;
+use super::encoder::COLUMNS;
+use crate::limits::SWITCH_LOCK_TIME_MAX;
+
+impl Database {
+    pub async fn run_script(&self, script: &str) -> Result<(), Error> {
+        self.client.batch_execute(&self.expand(script)).await
+    }
+
+    /// `{schema}` is the sink's schema, and `{name}` the same without quotes. A rebuild fills the schema `{next}`.
+    /// `{work}` has its functions, and after the switch the old tables.
+    pub fn expand(&self, script: &str) -> String {
+        let name = self.schema.trim_matches('"');
+        // The name itself may have the greatest length already.
+        let hash = Uuid::new_v5(&Uuid::nil(), name.as_bytes()).as_u64_pair().0;
+        let replayed: Vec<&str> = COLUMNS.split(", ").map(replay_column).collect();
+        script
+            .replace("{replayed_columns}", &replayed.join(", "))
+            .replace("{columns}", COLUMNS)
+            .replace("{clear}", CLEAR)
+            .replace("{is_readable}", IS_READABLE)
+            .replace("{switch_lock_ms}", &SWITCH_LOCK_TIME_MAX.as_millis().to_string())
+            .replace("{next}", &format!("reckon_next_{hash:016x}"))
+            .replace("{work}", &format!("reckon_work_{hash:016x}"))
+            .replace("{schema}", &self.schema)
+            .replace("{name}", name)
+    }
+}
+
+/// A constraint of the old table may have kept the data of an erased key.
+fn replay_column(column: &str) -> &str {
+    match column {
+        "erased" => "reckon.is_gone",
+        "data" => {
+            "CASE WHEN NOT reckon.is_gone THEN coalesce(data, {work}.reckon_repair(data_bytes, data_content_type)) END"
+        }
+        "data_bytes" => "CASE WHEN NOT reckon.is_gone THEN data_bytes END",
+        "metadata" => {
+            "coalesce(metadata, {work}.reckon_repair(metadata_bytes, metadata_content_type))"
+        }
+        other => other,
+    }
+}

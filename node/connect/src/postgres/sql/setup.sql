@@ -1,0 +1,53 @@
+-- Runs a setup, and lists what it has created.
+
+-- The objects of a schema, and the parts of its tables. A `name` is the same in the schema of a rebuild, and after a
+-- restore. `parent` is the table of a part.
+CREATE FUNCTION {schema}.reckon_objects(namespace regnamespace)
+RETURNS TABLE (classid oid, objid oid, parent oid, created_by xid, name text) LANGUAGE sql SET jit = off AS $$
+    WITH whole AS (
+        SELECT d.classid, d.objid, d.xmin FROM pg_depend d
+        WHERE refclassid = 'pg_namespace'::regclass AND refobjid = namespace AND deptype = 'n'
+          AND d.classid <> 'pg_extension'::regclass
+          AND NOT EXISTS (SELECT FROM pg_depend e WHERE (e.classid, e.objid, e.deptype) = (d.classid, d.objid, 'e'))
+    ), tables AS (
+        SELECT c.oid, relkind, relrowsecurity FROM whole JOIN pg_class c ON c.oid = objid
+        WHERE classid = 'pg_class'::regclass AND NOT relispartition
+    ), listed (classid, objid, objsubid, parent, created_by, prefix) AS (
+        SELECT classid, objid, 0, NULL::oid, xmin, '' FROM whole
+        UNION
+        SELECT classid, objid, 0, t.oid, d.xmin, '' FROM tables t JOIN pg_depend d ON refobjid = t.oid
+        WHERE refclassid = 'pg_class'::regclass AND deptype = 'a' AND classid <> 'pg_attrdef'::regclass
+          AND NOT EXISTS (SELECT FROM pg_class WHERE (tableoid, oid) = (classid, objid) AND relkind NOT IN ('i', 'I'))
+          AND NOT EXISTS (SELECT FROM pg_constraint WHERE (tableoid, oid) = (classid, objid) AND contype = 'n')
+        UNION
+        SELECT 'pg_class'::regclass::oid, t.oid, attnum, t.oid, a.xmin, '' FROM tables t JOIN pg_attribute a ON attrelid = t.oid
+        WHERE relkind IN ('r', 'p') AND attnum > 0 AND NOT attisdropped
+        UNION
+        SELECT 'pg_class'::regclass::oid, oid, 0, oid, NULL, 'row security of ' FROM tables WHERE relrowsecurity
+    )
+    SELECT classid, objid, parent, created_by, prefix || type || ' ' || unqualified
+    FROM listed, pg_identify_object(classid, objid, objsubid),
+         regexp_replace(identity, '(?<![\w."])"?({name}|{next})"?\.', '', 'g') AS unqualified
+    WHERE unqualified !~ '\m(reckon_(state|pending|objects|run_setup|delete|suspend|analyze|note)|wait_for_append\()'
+$$;
+
+-- `EXECUTE` refuses a `COMMIT`, which would leave the tables with half of their triggers after an error.
+CREATE FUNCTION {schema}.reckon_run_setup(setup text, namespace regnamespace) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    -- A database has an extension only once, so it belongs where the setups of other schemas find it too.
+    -- A setup that names its schema may expect it there.
+    home text := coalesce((
+        SELECT quote_ident(candidate) FROM unnest(current_schemas(false)) AS candidate
+        WHERE candidate NOT IN ('{name}', '{next}') AND has_schema_privilege(candidate, 'CREATE')
+          AND setup !~* '(\m{name}"?\.|search_path[^;]*\m{name}\M)' LIMIT 1), '{schema}');
+    refused text;
+BEGIN
+    setup := regexp_replace(setup, '\m(CREATE\s+EXTENSION)(?=\s)(?!\s+IF\s)', '\1 IF NOT EXISTS', 'gi');
+    EXECUTE regexp_replace(setup, '\m(CREATE\s+EXTENSION\s+IF\s+NOT\s+EXISTS\s+[\w"-]+)(\s+CASCADE)?(?=\s*(;|$))',
+                           '\1 SCHEMA ' || home || ' CASCADE', 'gi');
+    SELECT attname INTO refused FROM pg_attribute
+    WHERE attrelid = (namespace || '.events')::regclass AND attname IN ('data', 'data_bytes') AND attnotnull;
+    IF FOUND THEN
+        RAISE 'the column events.% is NOT NULL, must allow null for erasures', refused;
+    END IF;
+END $$;

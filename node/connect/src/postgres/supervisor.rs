@@ -1,0 +1,44 @@
+//! Acts on the state of the schema, which the eraser reads in each round.
+
+use super::Sink;
+use super::state::{RebuildPhase, SchemaState};
+use crate::problem::Cause;
+use crate::status::Part;
+
+impl Sink<'_> {
+    /// Starts the work that is due, and updates the warnings.
+    pub(super) fn supervise(&self, state: &SchemaState) {
+        if state.phase != RebuildPhase::None {
+            self.running_rebuild.notify_waiters();
+        }
+        if state.unanalyzed.is_some() {
+            self.outdated_statistics.notify_waiters();
+        }
+        self.compare_setup(state);
+        let abandoned = state.abandoned_tables.as_ref().map(|tables| {
+            Cause::TableAbandoned.with(format!(
+                "only an earlier setup has filled {tables}, so erasures no longer arrive there; drop or rename each table"
+            ))
+        });
+        self.status.set_problem(Part::OldTables, abandoned);
+    }
+
+    fn compare_setup(&self, state: &SchemaState) {
+        let digest = self.setup.read().ok().map(|it| it.digest);
+        let is_current =
+            self.options.setup.is_none() || digest.as_ref() == Some(&state.setup_digest);
+        if is_current {
+            self.status.set_problem(Part::RebuildRequest, None);
+        }
+        let is_coming =
+            self.wants_rebuild.get() || digest.is_some() && digest == state.rebuild_digest;
+        let warning = (!is_current && !is_coming).then(|| {
+            Cause::SetupChanged.with(format!(
+                "the setup has disappeared, or differs from the one that has run in the schema {}; to apply it, start the \
+                 sink with --rebuild, or set spec.postgres.rebuild",
+                self.options.schema
+            ))
+        });
+        self.status.set_problem(Part::Setup, warning);
+    }
+}
