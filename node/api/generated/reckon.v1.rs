@@ -3057,6 +3057,10 @@ pub struct ReadRequest {
     /// begins. An event whose upcast fails is returned as it is stored, with `upcast_error`.
     #[prost(bool, tag = "8")]
     pub upcast: bool,
+    /// Needs `upcast`. The first batch also has the `upcast_revisions` of these event types, even if it has no events.
+    /// `$all` names one revision for all types. At most 10,000.
+    #[prost(string, repeated, tag = "9")]
+    pub revisions_of: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadResponse {
@@ -3111,6 +3115,19 @@ pub struct EventBatch {
     /// With `overtaken`, in a call for several streams: the position of one of the missing events.
     #[prost(uint64, optional, tag = "24")]
     pub removed_position: ::core::option::Option<u64>,
+    /// Only in `Read` with `upcast`: one for each type of the events. Nodes before version 0.2.5 send none.
+    #[prost(message, repeated, tag = "25")]
+    pub upcast_revisions: ::prost::alloc::vec::Vec<UpcastRevision>,
+}
+/// Identifies the upcasts that a read applies to an event type. A state that was folded from such events stays valid
+/// while the revision is the same.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpcastRevision {
+    #[prost(string, tag = "1")]
+    pub event_type: ::prost::alloc::string::String,
+    /// Depends only on the current version and the steps. Empty: the type has no version above 1.
+    #[prost(string, tag = "2")]
+    pub revision: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadAllRequest {
@@ -9431,6 +9448,9 @@ pub struct ResetSubscriptionResponse {
     /// The store cannot tell whether a removed event was selected. This is not an error.
     #[prost(bool, tag = "3")]
     pub doubt: bool,
+    /// A reader of `Changes` uses the subscription. It continues at its own checkpoint, so the reset rebuilds nothing.
+    #[prost(bool, tag = "4")]
+    pub has_reader: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct AckRequest {
@@ -9863,10 +9883,11 @@ pub struct SubscriptionHealth {
     pub skipped: u64,
     /// True if the subscription has unprocessed events and makes no progress: either the oldest of them is older than the
     /// ack timeout and no consumer has acknowledged, skipped or parked an event within that time, or reading is suspended
-    /// because of `held_keys` or a missing master key.
+    /// because of `held_keys` or a missing master key. Also true if a reader of `Changes` is stopped, or has not
+    /// confirmed an erasure within the ack timeout.
     #[prost(bool, tag = "22")]
     pub stalled: bool,
-    /// Why the subscription is stalled or reads no further events, in one sentence. Empty: neither is the case.
+    /// Why the subscription is stalled, late or reads no further events, in one sentence. Empty: it is healthy.
     #[prost(string, tag = "23")]
     pub reason: ::prost::alloc::string::String,
     #[prost(uint64, tag = "24")]
@@ -10686,6 +10707,10 @@ pub struct FollowChangesRequest {
     /// with EVENTS_MISSING.
     #[prost(bool, tag = "4")]
     pub accept_incomplete: bool,
+    /// The copy keeps removed events. So it also lacks those of deleted streams, and those that a release has skipped: both
+    /// need `accept_incomplete`. Nodes before version 0.2.5 ignore this field.
+    #[prost(bool, tag = "5")]
+    pub keep_removed: bool,
 }
 /// The first batch has a checkpoint and no changes. A batch without either follows each second without news.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -10702,7 +10727,8 @@ pub struct ChangeBatch {
     /// With a checkpoint: the store has no further changes now.
     #[prost(bool, tag = "4")]
     pub caught_up: bool,
-    /// Only with `accept_incomplete`: selected events of this batch or a later one are missing.
+    /// Selected events of this batch or a later one are missing. Without `accept_incomplete`, only after a forced release or
+    /// the end of the longest hold.
     #[prost(bool, tag = "5")]
     pub incomplete: bool,
     /// The store cannot tell whether a removed event was selected. This is not an error.
@@ -10783,6 +10809,10 @@ pub struct ReportReaderRequest {
     pub caught_up: bool,
     #[prost(message, optional, tag = "5")]
     pub problem: ::core::option::Option<ReaderProblem>,
+    /// A checkpoint of `ListErasedKeys` whose erasures the copy has applied; an empty one confirms none. Absent:
+    /// `checkpoint` confirms its erasures, unless a problem stops the reader.
+    #[prost(string, optional, tag = "6")]
+    pub erasure_checkpoint: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportReaderResponse {}
@@ -10981,7 +11011,8 @@ pub mod changes_client {
             )
         }
         /// Acknowledges the events before a saved checkpoint, and shows the reader in the health of the subscription. Call it
-        /// every second. The store holds removed events until they are acknowledged, or released by force.
+        /// every second. The store holds removed events until they are acknowledged, or released by force. From feature level 9
+        /// on, an erasure that no report confirms within the ack timeout stalls the subscription.
         pub async fn report(
             &mut self,
             request: impl tonic::IntoRequest<super::ReportReaderRequest>,
@@ -11037,7 +11068,8 @@ pub mod changes_server {
             tonic::Status,
         >;
         /// Acknowledges the events before a saved checkpoint, and shows the reader in the health of the subscription. Call it
-        /// every second. The store holds removed events until they are acknowledged, or released by force.
+        /// every second. The store holds removed events until they are acknowledged, or released by force. From feature level 9
+        /// on, an erasure that no report confirms within the ack timeout stalls the subscription.
         async fn report(
             &self,
             request: tonic::Request<super::ReportReaderRequest>,
