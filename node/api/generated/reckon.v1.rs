@@ -9597,6 +9597,10 @@ pub struct Park {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumeResponse {
+    /// The new definition after an update, in a message with empty `deliveries`. A lower ack timeout applies to a pending
+    /// event only after its next extension.
+    #[prost(message, optional, tag = "5")]
+    pub definition: ::core::option::Option<SubscriptionDefinition>,
     #[prost(oneof = "consume_response::Message", tags = "1, 2, 3, 4")]
     pub message: ::core::option::Option<consume_response::Message>,
 }
@@ -9628,6 +9632,9 @@ pub struct ConsumerOpened {
     /// False: a node before version 0.2.4 serves the call, and ignores `Settle.extend`.
     #[prost(bool, tag = "3")]
     pub can_extend: bool,
+    /// False: a node before version 0.2.5 serves or forwards the call, and omits `ConsumeResponse.definition`.
+    #[prost(bool, tag = "4")]
+    pub reports_updates: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConsumerRole {

@@ -37,7 +37,8 @@ impl Broker {
     ) {
         use consume_response::Message;
         let answer = |message| {
-            let _ = answers.send(Ok(v1::ConsumeResponse { message: Some(message) }));
+            let _ =
+                answers.send(Ok(v1::ConsumeResponse { message: Some(message), definition: None }));
         };
         let mut changes = self.shared.changed.subscribe();
         loop {
@@ -118,9 +119,14 @@ impl Subscriptions for Broker {
         self.tell();
         let (answers, outgoing) = mpsc::unbounded_channel();
         let subscription = Some(self.subscription());
-        let opened = v1::ConsumerOpened { subscription, standby: false, can_extend: true };
+        let opened = v1::ConsumerOpened {
+            subscription,
+            standby: false,
+            can_extend: true,
+            reports_updates: true,
+        };
         let message = Some(consume_response::Message::Opened(opened));
-        let _ = answers.send(Ok(v1::ConsumeResponse { message }));
+        let _ = answers.send(Ok(v1::ConsumeResponse { message, definition: None }));
         tokio::spawn(self.clone().serve(call, requests, answers));
         Ok(Response::new(UnboundedReceiverStream::new(outgoing).boxed()))
     }

@@ -195,7 +195,7 @@ pub fn print_wait(error: &reckon_api::client::Error) {
     print_status_line(&text);
 }
 
-fn print_notice(text: &str) {
+pub fn print_notice(text: &str) {
     let text = &reckon_security::secrets::hide(text);
     // A notice that cannot be written must not end the command.
     let _ = writeln!(io::stderr().lock(), "notice: {}", escape_control(text));

@@ -111,6 +111,20 @@ async fn interrupted_process_group_counts_no_failure() {
 }
 
 #[tokio::test]
+async fn hanging_command_is_killed_with_its_children() {
+    let definition = v1::SubscriptionDefinition { ack_timeout_ms: 400, ..Default::default() };
+    let broker = Broker::start(definition).await;
+    broker.offer("a", v1::Event::default());
+    let script = "(sleep 60; echo survived) & wait";
+    let arguments = ["--limit", "2", "--extend-for", "1ms", "--exec", "sh", "-c", script];
+    let (code, stdout, stderr) = consumed(&broker, &arguments).await;
+    assert_eq!((code, stdout.as_str()), (0, ""), "{stderr}");
+    let reason = "the handler did not end within 401 ms";
+    assert_eq!(stderr.matches(reason).count(), 2, "{stderr}");
+    assert_eq!(outcomes(&broker), vec![(0, Outcome::Retry(reason.to_owned(), None)); 2]);
+}
+
+#[tokio::test]
 async fn missing_command_ends_the_consumer() {
     let broker = broker(&["a"]).await;
     let (code, _, stderr) = consumed(&broker, &["--exec", "/does/not/exist"]).await;

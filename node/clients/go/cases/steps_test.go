@@ -188,22 +188,21 @@ func (r run) listParked() (text string) {
 	return text
 }
 
-func (r run) hang() error {
-	for r.listParked() == "" {
-		time.Sleep(20 * time.Millisecond)
-	}
-	return nil
+func (r run) tune() error {
+	_, err := r.apply("update", []string{"ackTimeoutMs=60000"})
+	time.Sleep(2500 * time.Millisecond)
+	return err
 }
 
 func (r run) consume(handler string, extendFor time.Duration, inBatches bool) (handled string, err error) {
-	act := r.hang
-	if handler != "hanging" {
+	act := map[string]func() error{"hanging": func() error { select {} }, "tuning": r.tune}[handler]
+	if act == nil {
 		act = find(handlers, handler)
 	}
 	handle := func(_ context.Context, batch []reckon.Delivery) error {
 		var versions []string
 		for _, event := range batch {
-			if event.Version == 1 && event.Attempt == 1 {
+			if event.Version == 1 && (event.Attempt == 1 || handler == "hanging") {
 				if err := act(); err != nil {
 					return err
 				}

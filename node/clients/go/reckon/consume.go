@@ -39,16 +39,16 @@ type ConsumeOptions struct {
 	Upcast bool
 	// UntilCaughtUp ends the consumer when all stored events are acknowledged, parked, or at other consumers.
 	UntilCaughtUp bool
-	// ExtendFor is for how long the ack timeout of a running handler is extended. Negative: not at all. Default: 10
-	// minutes.
+	// ExtendFor is how long a handler may run beyond the ack timeout. Then its context is cancelled, and its event is
+	// retried. Negative: not at all. Default: 10 minutes.
 	ExtendFor time.Duration
 	// MaxEvents limits a batch of [Client.ConsumeBatches]. Default: 100.
 	MaxEvents uint
 }
 
 // Consume passes the events of a subscription to a handler, in order for each key. Once it has begun, it continues
-// after an outage of any length. The handlers get ctx. When it ends, Consume waits for them, reports their results, and
-// returns the error of ctx. Failures of handlers are logged with [log/slog].
+// after an outage of any length. The handlers get a child of ctx. When ctx ends, Consume waits for them, reports their
+// results, and returns the error of ctx. Failures of handlers are logged with [log/slog].
 func (c *Client) Consume(ctx context.Context, subscription string, handler Handler, options *ConsumeOptions) error {
 	if handler == nil {
 		return invalidField("handler", "is nil")
@@ -78,7 +78,7 @@ func (c *Client) ConsumeBatches(
 func (c *Client) consume(ctx context.Context, subscription string, handler BatchHandler, options ConsumeOptions) error {
 	s := consumer{
 		ConsumeOptions: options, client: c, subscription: subscription, handler: handler,
-		keyWindow: prefetchEventsMax, results: make(chan handlerResult),
+		keyWindow: prefetchEventsMax, results: make(chan handlerResult), busy: map[uint64]*worker{},
 	}
 	return c.reopen(ctx, func() (bool, error) {
 		for wasOpen := false; ; wasOpen = true {
@@ -105,9 +105,21 @@ type consumer struct {
 
 	stream reckonv1.Subscriptions_ConsumeClient
 	window *window
+	// busy has the workers by the id of their first delivery.
+	busy map[uint64]*worker
+	idle []*worker
+}
+
+// worker lends its context to one handler at a time. The context outlives a handler, which may have passed it on.
+type worker struct {
+	ctx     context.Context
+	cancel  context.CancelCauseFunc
+	givenUp chan struct{}
+	first   *reckonv1.Delivery
 }
 
 type handlerResult struct {
+	worker   *worker
 	delivery *reckonv1.Delivery
 	err      error
 	took     time.Duration
@@ -135,7 +147,7 @@ func (s *consumer) run(ctx context.Context, call openCall[*reckonv1.ConsumeRespo
 	pause := orDefault(s.window).prefetchPause
 	batchMax := int(min(cmp.Or(s.MaxEvents, batchEventsDefault), concurrencyMax))
 	how := handling{concurrency, batchMax, cmp.Or(s.ExtendFor, extendDefault)}
-	s.window = newWindow(definition, how, call.first.GetOpened().GetCanExtend(), s.send)
+	s.window = newWindow(call.first.GetOpened(), how, s.send)
 	s.window.prefetchPause = pause
 	if keyWindow := chooseKeyWindow(definition, concurrency); keyWindow != s.keyWindow {
 		s.keyWindow = keyWindow
@@ -176,13 +188,12 @@ func (s *consumer) dispatch(ctx context.Context, messages <-chan *reckonv1.Consu
 			stop = nil
 			s.window.stop()
 		}
-		for _, delivery := range s.window.advance(time.Now()) {
-			go s.handle(ctx, s.window.batchOf(delivery))
+		starts := s.window.advance(time.Now())
+		for len(s.window.hung) > 0 {
+			s.giveUp(ctx, shift(&s.window.hung))
 		}
-		for len(s.window.overdue) > 0 {
-			event := shift(&s.window.overdue).Event
-			slog.WarnContext(ctx, "reckon: a handler still runs after ExtendFor, and blocks its key",
-				"subscription", s.subscription, "stream", event.GetStreamId(), "version", event.GetVersion())
+		for _, delivery := range starts {
+			go s.handle(s.assignWorker(ctx, delivery), s.window.batchOf(delivery))
 		}
 		if s.window.isDone() {
 			return isBroken
@@ -197,6 +208,10 @@ func (s *consumer) dispatch(ctx context.Context, messages <-chan *reckonv1.Consu
 				messages, isBroken = nil, !s.window.hasLeft
 				s.window.stop()
 			}
+			if definition := message.GetDefinition(); definition != nil {
+				s.window.update(definition, time.Now())
+				ticker.Reset(s.window.tick)
+			}
 			s.window.receive(message.GetDeliveries().GetDeliveries(), time.Now())
 			if s.UntilCaughtUp && message.GetCaughtUp() != nil {
 				s.window.drain()
@@ -205,25 +220,53 @@ func (s *consumer) dispatch(ctx context.Context, messages <-chan *reckonv1.Consu
 	}
 }
 
-func (s *consumer) handle(ctx context.Context, batch []*reckonv1.Delivery) {
-	result := handlerResult{delivery: batch[0], err: errors.New("the handler did not return")}
+func (s *consumer) assignWorker(ctx context.Context, first *reckonv1.Delivery) *worker {
+	if len(s.idle) == 0 {
+		child, cancel := context.WithCancelCause(ctx)
+		s.idle = append(s.idle, &worker{ctx: child, cancel: cancel, givenUp: make(chan struct{})})
+	}
+	w := shift(&s.idle)
+	w.first = first
+	s.busy[first.Id] = w
+	return w
+}
+
+func (s *consumer) giveUp(ctx context.Context, retry *reckonv1.Retry) {
+	w := s.busy[retry.Id]
+	delete(s.busy, retry.Id)
+	err := errors.New(retry.Reason + "; see ExtendFor")
+	close(w.givenUp)
+	w.cancel(err)
+	s.logFailure(ctx, handlerResult{delivery: w.first, err: err})
+}
+
+func (s *consumer) handle(w *worker, batch []*reckonv1.Delivery) {
+	result := handlerResult{worker: w, delivery: batch[0], err: errors.New("the handler did not return")}
 	began := time.Now()
 	defer func() {
 		if value := recover(); value != nil {
 			result.err, result.stack = &handlerPanic{value}, debug.Stack()
 		}
 		result.took = time.Since(began)
-		s.results <- result
+		select {
+		case s.results <- result:
+		case <-w.givenUp:
+		}
 	}()
 	deliveries := make([]Delivery, len(batch))
 	for index, delivery := range batch {
 		deliveries[index] = Delivery{receiveEvent(delivery.Event), delivery.Attempt, delivery.Replayed}
 	}
-	result.err = s.handler(ctx, deliveries)
+	result.err = s.handler(w.ctx, deliveries)
 }
 
 func (s *consumer) finish(ctx context.Context, result handlerResult) {
 	delivery := result.delivery
+	if s.busy[delivery.Id] != result.worker {
+		return
+	}
+	delete(s.busy, delivery.Id)
+	s.idle = append(s.idle, result.worker)
 	var failure *reckonv1.Settle
 	if result.err != nil {
 		var isIntended bool
@@ -238,7 +281,7 @@ func (s *consumer) finish(ctx context.Context, result handlerResult) {
 	}
 	if isLate := s.window.finish(delivery, failure, time.Now()); isLate {
 		slog.WarnContext(ctx, "reckon: a handler exceeded the ack timeout, so the store ignores its result; "+
-			"raise ExtendFor or the subscription's ack_timeout_ms", "subscription", s.subscription,
+			"raise the subscription's ack_timeout_ms", "subscription", s.subscription,
 			"stream", delivery.Event.GetStreamId(), "version", delivery.Event.GetVersion(),
 			"took", result.took, "ack_timeout", s.window.ackTimeout)
 	}

@@ -77,3 +77,16 @@ func TestHandlerBeyondTheAckTimeoutIsLogged(t *testing.T) {
 	_ = client.Consume(t.Context(), "s", func(ctx context.Context, _ Delivery) error { return sleep(ctx, 2*time.Millisecond) }, nil)
 	equal(t, strings.Contains(logged.String(), "ack_timeout=1ms"), true)
 }
+
+func TestHangingHandlerIsCancelledAndRetried(t *testing.T) {
+	client := scripted(t, consume(t, refuse(codes.NotFound, ErrSubscriptionNotFound, nil), opening[0],
+		"opened {subscription {definition {ack_timeout_ms: 200}}}", opening[2], opening[3],
+		`> settle {retry {id: 1 reason: "the handler did not end within 200 ms"}}`))
+	causes := make(chan error)
+	_ = client.Consume(t.Context(), "s", func(ctx context.Context, _ Delivery) error {
+		<-ctx.Done()
+		causes <- context.Cause(ctx)
+		return nil
+	}, &ConsumeOptions{ExtendFor: -1})
+	equal(t, strings.Contains((<-causes).Error(), "ExtendFor"), true)
+}

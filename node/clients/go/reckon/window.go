@@ -2,7 +2,9 @@ package reckon
 
 import (
 	"cmp"
+	"fmt"
 	"math"
+	"slices"
 	"time"
 
 	"google.golang.org/protobuf/proto"
@@ -16,9 +18,10 @@ type window struct {
 	// send ends the requests if it gets nil.
 	send func(*reckonv1.ConsumeRequest)
 	handling
-	canExtend                 bool
-	prefetchMax               int
-	ackTimeout, waitMax, tick time.Duration
+	opened                            *reckonv1.ConsumerOpened
+	definition                        *Subscription
+	prefetchMax                       int
+	ackTimeout, runMax, waitMax, tick time.Duration
 
 	waiting      []arrival
 	lanes        map[string]*lane
@@ -27,7 +30,7 @@ type window struct {
 	acks         []uint64
 	acksDue      time.Time
 
-	extensionDue, waitingRenewed time.Time
+	checkDue, waitingRenewed time.Time
 
 	// demand is the unmet demand. No delivery id exceeds demandSum, the sum of all demands.
 	demand      int
@@ -37,8 +40,8 @@ type window struct {
 	handlerMean time.Duration
 	// prefetchPause is the number of events to handle without prefetching or batches. The next call continues with it.
 	prefetchPause int
-	// overdue has the deliveries whose handlers have passed the limit of the extension. The caller reports and removes them.
-	overdue []*reckonv1.Delivery
+	// hung has the retries for the handlers that are given up. The caller removes them, and must not pass on their results.
+	hung []*reckonv1.Retry
 
 	isDraining, isStopping, hasAbandoned, hasLeft bool
 	// needsNewCall is true if events are delivered again. Only a new call reports again that it has caught up.
@@ -60,13 +63,11 @@ type arrival struct {
 // lane is a key that occupies a handler. The ack timeouts of the events behind the handler have not begun.
 type lane struct {
 	running, behind []*reckonv1.Delivery
-	// renewed is when the ack timeout last began, and silence the longest time that it has run.
-	began, renewed time.Time
-	silence        time.Duration
-	isOverdue      bool
+	// renewed is when the ack timeout last began. The handler counts as hanging after runMax.
+	began, renewed    time.Time
+	runMax            time.Duration
+	isLate, mayBeLate bool
 }
-
-func (l *lane) renew(now time.Time) { l.silence, l.renewed = max(l.silence, now.Sub(l.renewed)), now }
 
 // revocation says that the store has taken back the deliveries of a key up to an epoch and id, or may have.
 type revocation struct {
@@ -83,18 +84,40 @@ func chooseKeyWindow(definition *reckonv1.SubscriptionDefinition, concurrency in
 	return max(1, min(definition.GetMaxInFlight()/handlers, prefetchEventsMax))
 }
 
-func newWindow(definition *Subscription, how handling, canExtend bool, send func(*reckonv1.ConsumeRequest)) *window {
-	w := &window{send: send, handling: how, canExtend: canExtend}
-	w.lanes, w.revocations = map[string]*lane{}, map[string]revocation{}
+func newWindow(opened *reckonv1.ConsumerOpened, how handling, send func(*reckonv1.ConsumeRequest)) *window {
+	w := &window{send: send, handling: how, opened: opened, lanes: map[string]*lane{}, revocations: map[string]revocation{}}
+	w.define(opened.GetSubscription().GetDefinition())
+	return w
+}
+
+// update follows a changed definition. The store does not shorten running ack timeouts.
+func (w *window) update(definition *Subscription, now time.Time) {
+	for _, lane := range w.lanes {
+		w.renew(lane, now)
+	}
+	w.checkDue = now
+	w.waitingRenewed = now
+	if chooseKeyWindow(definition, w.concurrency) != chooseKeyWindow(w.definition, w.concurrency) {
+		w.handBack()
+	}
+	w.define(definition)
+	for _, lane := range w.lanes {
+		lane.runMax = max(lane.runMax, w.runMax)
+	}
+}
+
+func (w *window) define(definition *Subscription) {
+	w.definition = definition
 	w.ackTimeout = cmp.Or(time.Duration(definition.GetAckTimeoutMs())*time.Millisecond, math.MaxInt64)
+	w.runMax = w.ackTimeout + min(max(w.extendFor, 0), math.MaxInt64-w.ackTimeout)
 	w.waitMax = min(w.ackTimeout/ackTimeoutDivisor, prefetchWaitMax)
 	w.tick = min(w.waitMax/2, consumerTickMax)
+	w.prefetchMax = 0
 	// Without retries, a frozen process would let the store park all prefetched events.
 	if definition.GetMaxRetries() > 0 && w.batchMax == 1 {
 		share := int(definition.GetMaxInFlight() / max(definition.GetPoolSize(), 1))
 		w.prefetchMax = max(0, min(share-w.concurrency, prefetchEventsMax))
 	}
-	return w
 }
 
 func (w *window) isDone() bool { return w.hasLeft && len(w.lanes) == 0 }
@@ -115,9 +138,9 @@ func (w *window) finish(delivery *reckonv1.Delivery, failure *reckonv1.Settle, n
 	w.finishedKeys = append(w.finishedKeys, key)
 	lane := w.lanes[key]
 	took, renewed := now.Sub(lane.began), lane.renewed
-	lane.renew(now)
-	isLate, mayBeLate := lane.silence > w.ackTimeout, lane.silence >= w.ackTimeout-2*w.waitMax
-	if len(lane.running) > 1 && mayBeLate {
+	w.renew(lane, now)
+	isLate = lane.isLate
+	if len(lane.running) > 1 && lane.mayBeLate {
 		w.handBack()
 	}
 	if len(lane.running) > 1 && failure != nil {
@@ -133,12 +156,15 @@ func (w *window) finish(delivery *reckonv1.Delivery, failure *reckonv1.Settle, n
 	w.handlerMean += (took - w.handlerMean) / time.Duration(min(w.acksInARow, handlerSamples))
 	if failure != nil {
 		w.settle(failure)
+		if !isRetry && w.opened.GetReportsUpdates() && !w.definition.GetHoldKey() && !lane.mayBeLate {
+			return false
+		}
 	} else {
 		w.acks = appendIDs(w.acks, lane.running)
 		if took >= ackDelay {
 			w.acksDue = now
 		}
-		if !mayBeLate {
+		if !lane.mayBeLate {
 			return false
 		}
 	}
@@ -172,6 +198,11 @@ func (w *window) handBack() { w.isStopping, w.needsNewCall = true, true }
 
 // advance sends the requests that are due, and returns the deliveries whose handlers must start.
 func (w *window) advance(now time.Time) []*reckonv1.Delivery {
+	isCheckDue := !now.Before(w.checkDue)
+	if isCheckDue {
+		w.checkDue = now.Add(w.waitMax)
+		w.giveUpHanging(now)
+	}
 	var waited time.Duration
 	if len(w.waiting) > 0 {
 		waited = now.Sub(w.waiting[0].at)
@@ -182,32 +213,44 @@ func (w *window) advance(now time.Time) []*reckonv1.Delivery {
 	starts := w.assignWaiting(w.continueLanes(now), now)
 	switch isEnding := w.isStopping || w.isDraining; {
 	case w.hasLeft:
-	case (isEnding || len(w.lanes) == w.concurrency) && w.doAllHang(now):
-		// Only then does a consumer on standby take over.
-		w.handBack()
-		fallthrough
 	case isEnding && len(w.lanes) == 0 || min(waited, now.Sub(w.waitingRenewed)) > w.ackTimeout-w.waitMax:
 		w.settle(&reckonv1.Settle{RestIsUnhandled: len(w.lanes) == 0 && !w.hasAbandoned})
 		w.send(nil)
 		w.isStopping, w.hasLeft = true, true
-	case isEnding:
-		w.extend(now)
-		w.request(0, len(starts) > 0, now)
 	default:
-		w.extend(now)
-		w.request((w.concurrency-len(w.lanes))*w.batchSize(), len(starts) > 0, now)
+		if isCheckDue && w.opened.GetCanExtend() {
+			w.extend(now)
+		}
+		freeHandlers := w.concurrency - len(w.lanes)
+		if isEnding {
+			freeHandlers = 0
+		}
+		w.request(freeHandlers*w.batchSize(), len(starts) > 0, now)
 	}
 	return starts
 }
 
-// doAllHang reports whether handlers run, and the store has taken back the events of all.
-func (w *window) doAllHang(now time.Time) bool {
-	for _, lane := range w.lanes {
-		if !lane.isOverdue || now.Sub(lane.renewed)-w.waitMax <= w.ackTimeout {
-			return false
+func (w *window) renew(l *lane, now time.Time) {
+	silence := now.Sub(l.renewed)
+	l.isLate = l.isLate || silence > w.ackTimeout
+	l.mayBeLate = l.mayBeLate || silence >= w.ackTimeout-2*w.waitMax
+	l.renewed = now
+}
+
+func (w *window) giveUpHanging(now time.Time) {
+	var hanging []*lane
+	for key, lane := range w.lanes {
+		if now.Sub(lane.began) >= lane.runMax && !slices.Contains(w.finishedKeys, key) {
+			hanging = append(hanging, lane)
 		}
 	}
-	return len(w.lanes) > 0
+	slices.SortFunc(hanging, func(a, b *lane) int { return cmp.Compare(a.running[0].Id, b.running[0].Id) })
+	for _, lane := range hanging {
+		reason := fmt.Sprintf("the handler did not end within %d ms", lane.runMax.Milliseconds())
+		retry := &reckonv1.Retry{Id: lane.running[0].Id, Reason: reason}
+		w.finish(lane.running[0], &reckonv1.Settle{Retry: []*reckonv1.Retry{retry}}, now)
+		w.hung = append(w.hung, retry)
+	}
 }
 
 func (w *window) enqueue(deliveries []*reckonv1.Delivery, now time.Time) {
@@ -256,7 +299,7 @@ func (w *window) assignWaiting(starts []*reckonv1.Delivery, now time.Time) []*re
 }
 
 func (w *window) openLane(first *reckonv1.Delivery, behind []*reckonv1.Delivery, now time.Time) *reckonv1.Delivery {
-	w.lanes[keyOf(first)] = &lane{running: []*reckonv1.Delivery{first}, behind: behind, began: now, renewed: now}
+	w.lanes[keyOf(first)] = &lane{running: []*reckonv1.Delivery{first}, behind: behind, began: now, renewed: now, runMax: w.runMax}
 	return first
 }
 
@@ -278,17 +321,11 @@ func (w *window) joinBatch(first, delivery *reckonv1.Delivery) (fits bool) {
 
 // extend restarts the ack timeouts of slow handlers, and of the events that wait for them.
 func (w *window) extend(now time.Time) {
-	if !w.canExtend || now.Before(w.extensionDue) {
-		return
-	}
-	w.extensionDue = now.Add(w.waitMax)
 	var ids []uint64
 	for _, lane := range w.lanes {
-		if took := now.Sub(lane.began); w.waitMax <= took && took < w.extendFor {
-			lane.renew(now)
+		if now.Sub(lane.began) >= w.waitMax {
+			w.renew(lane, now)
 			ids = appendIDs(ids, lane.running)
-		} else if !lane.isOverdue && took >= w.ackTimeout {
-			lane.isOverdue, w.overdue = true, append(w.overdue, lane.running[0])
 		}
 	}
 	if len(ids) > 0 {
@@ -304,6 +341,7 @@ func (w *window) extend(now time.Time) {
 		}
 	}
 	if len(ids) > 0 {
+		slices.Sort(ids)
 		w.settle(&reckonv1.Settle{Extend: ids})
 	}
 }
@@ -336,7 +374,7 @@ func (w *window) request(capacity int, hasStarted bool, now time.Time) {
 		w.sendDemand(&reckonv1.Demand{Kind: &reckonv1.Demand_Add{Add: uint64(events)}})
 		w.demand, w.demanded = w.demand+events, now
 	} else if w.demand > capacity && now.Sub(w.demanded) >= w.tick {
-		// With unmet demand, the store would repeat the event of a hanging handler until it is parked.
+		// With unmet demand, further events would wait here for a slow handler.
 		w.sendDemand(&reckonv1.Demand{Kind: &reckonv1.Demand_Set{Set: uint64(capacity)}})
 		w.demand = capacity
 	}

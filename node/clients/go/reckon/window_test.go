@@ -1,6 +1,7 @@
 package reckon
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -11,6 +12,7 @@ import (
 	"time"
 
 	"google.golang.org/protobuf/encoding/protojson"
+	"google.golang.org/protobuf/proto"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
 )
@@ -19,15 +21,16 @@ func TestWindowPassesTheSharedCases(t *testing.T) {
 	var shared struct {
 		Defaults map[string]int
 		Cases    []struct {
-			Name         string
-			Definition   map[string]int
-			Concurrency  int
-			BatchMax     int
-			CanExtend    bool
-			ExtendForMs  int
-			KeyWindow    uint32
-			NeedsNewCall bool
-			Steps        []string
+			Name           string
+			Definition     map[string]int
+			Concurrency    int
+			BatchMax       int
+			CanExtend      bool
+			ReportsUpdates bool
+			ExtendForMs    *int
+			KeyWindow      uint32
+			NeedsNewCall   bool
+			Steps          []string
 		}
 	}
 	equal(t, json.Unmarshal(must(os.ReadFile("../../consume-cases.json")), &shared), nil)
@@ -37,19 +40,25 @@ func TestWindowPassesTheSharedCases(t *testing.T) {
 			maps.Copy(fields, c.Definition)
 			equal(t, protojson.Unmarshal(must(json.Marshal(fields)), definition), nil)
 			var run windowRun
-			how := handling{c.Concurrency, max(c.BatchMax, 1), time.Duration(c.ExtendForMs) * time.Millisecond}
-			run.window = newWindow(definition, how, c.CanExtend, run.record)
+			how := handling{c.Concurrency, max(c.BatchMax, 1), time.Duration(*cmp.Or(c.ExtendForMs, new(600_000))) * time.Millisecond}
+			opened := &reckonv1.ConsumerOpened{CanExtend: c.CanExtend, ReportsUpdates: c.ReportsUpdates}
+			opened.Subscription = &reckonv1.Subscription{Definition: definition}
+			run.window = newWindow(opened, how, run.record)
 			for _, step := range c.Steps {
 				given, _, _ := strings.Cut(step, ">")
 				run.words = nil
 				run.apply(strings.Fields(given))
-				for _, delivery := range run.advance(run.now) {
+				starts := run.advance(run.now)
+				for len(run.hung) > 0 {
+					run.words = append(run.words, fmt.Sprint("cancel ", shift(&run.hung).Id))
+				}
+				for _, delivery := range starts {
 					run.words = append(run.words, "start "+strings.Trim(fmt.Sprint(appendIDs(nil, run.batchOf(delivery))), "[]"))
 				}
 				equal(t, strings.TrimSpace(given+"> "+strings.Join(run.words, ", ")), step)
 			}
 			equal(t, run.needsNewCall, c.NeedsNewCall)
-			equal(t, chooseKeyWindow(definition, c.Concurrency), c.KeyWindow)
+			equal(t, chooseKeyWindow(run.definition, c.Concurrency), c.KeyWindow)
 		})
 	}
 }
@@ -72,6 +81,12 @@ func (r *windowRun) apply(input []string) {
 			r.deliveries = append(r.deliveries, &reckonv1.Delivery{Id: uint64(index + 1), Key: key[:1], Epoch: uint64(len(key) - 1), Attempt: uint32(len(key))})
 			r.receive(r.deliveries[index:], r.now)
 		}
+	case "update":
+		change := &Subscription{}
+		must(change, protojson.Unmarshal(fmt.Appendf(nil, "{%q: %s}", input[1], input[2]), change))
+		definition := proto.CloneOf(r.definition)
+		proto.Merge(definition, change)
+		r.update(definition, r.now)
 	case "drain":
 		r.drain()
 	case "stop":

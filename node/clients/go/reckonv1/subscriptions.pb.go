@@ -1894,7 +1894,10 @@ type ConsumeResponse struct {
 	//	*ConsumeResponse_Deliveries
 	//	*ConsumeResponse_CaughtUp
 	//	*ConsumeResponse_Role
-	Message       isConsumeResponse_Message `protobuf_oneof:"message"`
+	Message isConsumeResponse_Message `protobuf_oneof:"message"`
+	// The new definition after an update, in a message with empty `deliveries`. A lower ack timeout applies to a pending
+	// event only after its next extension.
+	Definition    *SubscriptionDefinition `protobuf:"bytes,5,opt,name=definition,proto3" json:"definition,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1972,6 +1975,13 @@ func (x *ConsumeResponse) GetRole() *ConsumerRole {
 	return nil
 }
 
+func (x *ConsumeResponse) GetDefinition() *SubscriptionDefinition {
+	if x != nil {
+		return x.Definition
+	}
+	return nil
+}
+
 type isConsumeResponse_Message interface {
 	isConsumeResponse_Message()
 }
@@ -2010,9 +2020,11 @@ type ConsumerOpened struct {
 	// True: the consumer is on standby. It receives events when an active consumer leaves.
 	Standby bool `protobuf:"varint,2,opt,name=standby,proto3" json:"standby,omitempty"`
 	// False: a node before version 0.2.4 serves the call, and ignores `Settle.extend`.
-	CanExtend     bool `protobuf:"varint,3,opt,name=can_extend,json=canExtend,proto3" json:"can_extend,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	CanExtend bool `protobuf:"varint,3,opt,name=can_extend,json=canExtend,proto3" json:"can_extend,omitempty"`
+	// False: a node before version 0.2.5 serves or forwards the call, and omits `ConsumeResponse.definition`.
+	ReportsUpdates bool `protobuf:"varint,4,opt,name=reports_updates,json=reportsUpdates,proto3" json:"reports_updates,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ConsumerOpened) Reset() {
@@ -2062,6 +2074,13 @@ func (x *ConsumerOpened) GetStandby() bool {
 func (x *ConsumerOpened) GetCanExtend() bool {
 	if x != nil {
 		return x.CanExtend
+	}
+	return false
+}
+
+func (x *ConsumerOpened) GetReportsUpdates() bool {
+	if x != nil {
+		return x.ReportsUpdates
 	}
 	return false
 }
@@ -3699,20 +3718,24 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\t_after_ms\".\n" +
 	"\x04Park\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
-	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xed\x01\n" +
+	"\x06reason\x18\x02 \x01(\tR\x06reason\"\xb0\x02\n" +
 	"\x0fConsumeResponse\x123\n" +
 	"\x06opened\x18\x01 \x01(\v2\x19.reckon.v1.ConsumerOpenedH\x00R\x06opened\x127\n" +
 	"\n" +
 	"deliveries\x18\x02 \x01(\v2\x15.reckon.v1.DeliveriesH\x00R\n" +
 	"deliveries\x122\n" +
 	"\tcaught_up\x18\x03 \x01(\v2\x13.reckon.v1.CaughtUpH\x00R\bcaughtUp\x12-\n" +
-	"\x04role\x18\x04 \x01(\v2\x17.reckon.v1.ConsumerRoleH\x00R\x04roleB\t\n" +
-	"\amessage\"\x86\x01\n" +
+	"\x04role\x18\x04 \x01(\v2\x17.reckon.v1.ConsumerRoleH\x00R\x04role\x12A\n" +
+	"\n" +
+	"definition\x18\x05 \x01(\v2!.reckon.v1.SubscriptionDefinitionR\n" +
+	"definitionB\t\n" +
+	"\amessage\"\xaf\x01\n" +
 	"\x0eConsumerOpened\x12;\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x17.reckon.v1.SubscriptionR\fsubscription\x12\x18\n" +
 	"\astandby\x18\x02 \x01(\bR\astandby\x12\x1d\n" +
 	"\n" +
-	"can_extend\x18\x03 \x01(\bR\tcanExtend\"(\n" +
+	"can_extend\x18\x03 \x01(\bR\tcanExtend\x12'\n" +
+	"\x0freports_updates\x18\x04 \x01(\bR\x0ereportsUpdates\"(\n" +
 	"\fConsumerRole\x12\x18\n" +
 	"\astandby\x18\x01 \x01(\bR\astandby\"A\n" +
 	"\n" +
@@ -3963,61 +3986,62 @@ var file_reckon_v1_subscriptions_proto_depIdxs = []int32{
 	31, // 27: reckon.v1.ConsumeResponse.deliveries:type_name -> reckon.v1.Deliveries
 	51, // 28: reckon.v1.ConsumeResponse.caught_up:type_name -> reckon.v1.CaughtUp
 	30, // 29: reckon.v1.ConsumeResponse.role:type_name -> reckon.v1.ConsumerRole
-	1,  // 30: reckon.v1.ConsumerOpened.subscription:type_name -> reckon.v1.Subscription
-	32, // 31: reckon.v1.Deliveries.deliveries:type_name -> reckon.v1.Delivery
-	52, // 32: reckon.v1.Delivery.event:type_name -> reckon.v1.Event
-	53, // 33: reckon.v1.FollowRequest.selector:type_name -> reckon.v1.Selector
-	54, // 34: reckon.v1.FollowRequest.filter:type_name -> reckon.v1.Filter
-	55, // 35: reckon.v1.FollowRequest.start_from:type_name -> reckon.v1.ReadFrom
-	56, // 36: reckon.v1.FollowRequest.consistency:type_name -> reckon.v1.Consistency
-	35, // 37: reckon.v1.FollowResponse.header:type_name -> reckon.v1.FollowHeader
-	57, // 38: reckon.v1.FollowResponse.events:type_name -> reckon.v1.EventBatch
-	51, // 39: reckon.v1.FollowResponse.caught_up:type_name -> reckon.v1.CaughtUp
-	36, // 40: reckon.v1.FollowHeader.left_out:type_name -> reckon.v1.LeftOut
-	58, // 41: reckon.v1.LeftOut.removed:type_name -> reckon.v1.RemovedEvents
-	4,  // 42: reckon.v1.ListParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	39, // 43: reckon.v1.ListParkedResponse.events:type_name -> reckon.v1.ParkedEvent
-	4,  // 44: reckon.v1.ReplayParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	4,  // 45: reckon.v1.DiscardParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	4,  // 46: reckon.v1.SubscriptionHealthRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	46, // 47: reckon.v1.SubscriptionHealthResponse.subscriptions:type_name -> reckon.v1.SubscriptionHealth
-	0,  // 48: reckon.v1.SubscriptionHealth.mode:type_name -> reckon.v1.SubscriptionMode
-	59, // 49: reckon.v1.SubscriptionHealth.filter_failures:type_name -> reckon.v1.FilterFailures
-	48, // 50: reckon.v1.SubscriptionHealth.failing:type_name -> reckon.v1.FailingEvent
-	47, // 51: reckon.v1.SubscriptionHealth.reader_problem:type_name -> reckon.v1.ReaderProblem
-	5,  // 52: reckon.v1.Subscriptions.Create:input_type -> reckon.v1.CreateSubscriptionRequest
-	7,  // 53: reckon.v1.Subscriptions.Update:input_type -> reckon.v1.UpdateSubscriptionRequest
-	9,  // 54: reckon.v1.Subscriptions.Get:input_type -> reckon.v1.GetSubscriptionRequest
-	11, // 55: reckon.v1.Subscriptions.List:input_type -> reckon.v1.ListSubscriptionsRequest
-	13, // 56: reckon.v1.Subscriptions.Delete:input_type -> reckon.v1.DeleteSubscriptionRequest
-	15, // 57: reckon.v1.Subscriptions.Exists:input_type -> reckon.v1.ExistsSubscriptionRequest
-	17, // 58: reckon.v1.Subscriptions.Reset:input_type -> reckon.v1.ResetSubscriptionRequest
-	19, // 59: reckon.v1.Subscriptions.Ack:input_type -> reckon.v1.AckRequest
-	22, // 60: reckon.v1.Subscriptions.Consume:input_type -> reckon.v1.ConsumeRequest
-	33, // 61: reckon.v1.Subscriptions.Follow:input_type -> reckon.v1.FollowRequest
-	37, // 62: reckon.v1.Subscriptions.ListParked:input_type -> reckon.v1.ListParkedRequest
-	40, // 63: reckon.v1.Subscriptions.ReplayParked:input_type -> reckon.v1.ReplayParkedRequest
-	42, // 64: reckon.v1.Subscriptions.DiscardParked:input_type -> reckon.v1.DiscardParkedRequest
-	44, // 65: reckon.v1.Subscriptions.Health:input_type -> reckon.v1.SubscriptionHealthRequest
-	6,  // 66: reckon.v1.Subscriptions.Create:output_type -> reckon.v1.CreateSubscriptionResponse
-	8,  // 67: reckon.v1.Subscriptions.Update:output_type -> reckon.v1.UpdateSubscriptionResponse
-	10, // 68: reckon.v1.Subscriptions.Get:output_type -> reckon.v1.GetSubscriptionResponse
-	12, // 69: reckon.v1.Subscriptions.List:output_type -> reckon.v1.ListSubscriptionsResponse
-	14, // 70: reckon.v1.Subscriptions.Delete:output_type -> reckon.v1.DeleteSubscriptionResponse
-	16, // 71: reckon.v1.Subscriptions.Exists:output_type -> reckon.v1.ExistsSubscriptionResponse
-	18, // 72: reckon.v1.Subscriptions.Reset:output_type -> reckon.v1.ResetSubscriptionResponse
-	21, // 73: reckon.v1.Subscriptions.Ack:output_type -> reckon.v1.AckResponse
-	28, // 74: reckon.v1.Subscriptions.Consume:output_type -> reckon.v1.ConsumeResponse
-	34, // 75: reckon.v1.Subscriptions.Follow:output_type -> reckon.v1.FollowResponse
-	38, // 76: reckon.v1.Subscriptions.ListParked:output_type -> reckon.v1.ListParkedResponse
-	41, // 77: reckon.v1.Subscriptions.ReplayParked:output_type -> reckon.v1.ReplayParkedResponse
-	43, // 78: reckon.v1.Subscriptions.DiscardParked:output_type -> reckon.v1.DiscardParkedResponse
-	45, // 79: reckon.v1.Subscriptions.Health:output_type -> reckon.v1.SubscriptionHealthResponse
-	66, // [66:80] is the sub-list for method output_type
-	52, // [52:66] is the sub-list for method input_type
-	52, // [52:52] is the sub-list for extension type_name
-	52, // [52:52] is the sub-list for extension extendee
-	0,  // [0:52] is the sub-list for field type_name
+	49, // 30: reckon.v1.ConsumeResponse.definition:type_name -> reckon.v1.SubscriptionDefinition
+	1,  // 31: reckon.v1.ConsumerOpened.subscription:type_name -> reckon.v1.Subscription
+	32, // 32: reckon.v1.Deliveries.deliveries:type_name -> reckon.v1.Delivery
+	52, // 33: reckon.v1.Delivery.event:type_name -> reckon.v1.Event
+	53, // 34: reckon.v1.FollowRequest.selector:type_name -> reckon.v1.Selector
+	54, // 35: reckon.v1.FollowRequest.filter:type_name -> reckon.v1.Filter
+	55, // 36: reckon.v1.FollowRequest.start_from:type_name -> reckon.v1.ReadFrom
+	56, // 37: reckon.v1.FollowRequest.consistency:type_name -> reckon.v1.Consistency
+	35, // 38: reckon.v1.FollowResponse.header:type_name -> reckon.v1.FollowHeader
+	57, // 39: reckon.v1.FollowResponse.events:type_name -> reckon.v1.EventBatch
+	51, // 40: reckon.v1.FollowResponse.caught_up:type_name -> reckon.v1.CaughtUp
+	36, // 41: reckon.v1.FollowHeader.left_out:type_name -> reckon.v1.LeftOut
+	58, // 42: reckon.v1.LeftOut.removed:type_name -> reckon.v1.RemovedEvents
+	4,  // 43: reckon.v1.ListParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	39, // 44: reckon.v1.ListParkedResponse.events:type_name -> reckon.v1.ParkedEvent
+	4,  // 45: reckon.v1.ReplayParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	4,  // 46: reckon.v1.DiscardParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	4,  // 47: reckon.v1.SubscriptionHealthRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	46, // 48: reckon.v1.SubscriptionHealthResponse.subscriptions:type_name -> reckon.v1.SubscriptionHealth
+	0,  // 49: reckon.v1.SubscriptionHealth.mode:type_name -> reckon.v1.SubscriptionMode
+	59, // 50: reckon.v1.SubscriptionHealth.filter_failures:type_name -> reckon.v1.FilterFailures
+	48, // 51: reckon.v1.SubscriptionHealth.failing:type_name -> reckon.v1.FailingEvent
+	47, // 52: reckon.v1.SubscriptionHealth.reader_problem:type_name -> reckon.v1.ReaderProblem
+	5,  // 53: reckon.v1.Subscriptions.Create:input_type -> reckon.v1.CreateSubscriptionRequest
+	7,  // 54: reckon.v1.Subscriptions.Update:input_type -> reckon.v1.UpdateSubscriptionRequest
+	9,  // 55: reckon.v1.Subscriptions.Get:input_type -> reckon.v1.GetSubscriptionRequest
+	11, // 56: reckon.v1.Subscriptions.List:input_type -> reckon.v1.ListSubscriptionsRequest
+	13, // 57: reckon.v1.Subscriptions.Delete:input_type -> reckon.v1.DeleteSubscriptionRequest
+	15, // 58: reckon.v1.Subscriptions.Exists:input_type -> reckon.v1.ExistsSubscriptionRequest
+	17, // 59: reckon.v1.Subscriptions.Reset:input_type -> reckon.v1.ResetSubscriptionRequest
+	19, // 60: reckon.v1.Subscriptions.Ack:input_type -> reckon.v1.AckRequest
+	22, // 61: reckon.v1.Subscriptions.Consume:input_type -> reckon.v1.ConsumeRequest
+	33, // 62: reckon.v1.Subscriptions.Follow:input_type -> reckon.v1.FollowRequest
+	37, // 63: reckon.v1.Subscriptions.ListParked:input_type -> reckon.v1.ListParkedRequest
+	40, // 64: reckon.v1.Subscriptions.ReplayParked:input_type -> reckon.v1.ReplayParkedRequest
+	42, // 65: reckon.v1.Subscriptions.DiscardParked:input_type -> reckon.v1.DiscardParkedRequest
+	44, // 66: reckon.v1.Subscriptions.Health:input_type -> reckon.v1.SubscriptionHealthRequest
+	6,  // 67: reckon.v1.Subscriptions.Create:output_type -> reckon.v1.CreateSubscriptionResponse
+	8,  // 68: reckon.v1.Subscriptions.Update:output_type -> reckon.v1.UpdateSubscriptionResponse
+	10, // 69: reckon.v1.Subscriptions.Get:output_type -> reckon.v1.GetSubscriptionResponse
+	12, // 70: reckon.v1.Subscriptions.List:output_type -> reckon.v1.ListSubscriptionsResponse
+	14, // 71: reckon.v1.Subscriptions.Delete:output_type -> reckon.v1.DeleteSubscriptionResponse
+	16, // 72: reckon.v1.Subscriptions.Exists:output_type -> reckon.v1.ExistsSubscriptionResponse
+	18, // 73: reckon.v1.Subscriptions.Reset:output_type -> reckon.v1.ResetSubscriptionResponse
+	21, // 74: reckon.v1.Subscriptions.Ack:output_type -> reckon.v1.AckResponse
+	28, // 75: reckon.v1.Subscriptions.Consume:output_type -> reckon.v1.ConsumeResponse
+	34, // 76: reckon.v1.Subscriptions.Follow:output_type -> reckon.v1.FollowResponse
+	38, // 77: reckon.v1.Subscriptions.ListParked:output_type -> reckon.v1.ListParkedResponse
+	41, // 78: reckon.v1.Subscriptions.ReplayParked:output_type -> reckon.v1.ReplayParkedResponse
+	43, // 79: reckon.v1.Subscriptions.DiscardParked:output_type -> reckon.v1.DiscardParkedResponse
+	45, // 80: reckon.v1.Subscriptions.Health:output_type -> reckon.v1.SubscriptionHealthResponse
+	67, // [67:81] is the sub-list for method output_type
+	53, // [53:67] is the sub-list for method input_type
+	53, // [53:53] is the sub-list for extension type_name
+	53, // [53:53] is the sub-list for extension extendee
+	0,  // [0:53] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_subscriptions_proto_init() }

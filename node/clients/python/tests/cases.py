@@ -3,6 +3,7 @@
 import asyncio
 import json
 import re
+import threading
 import time
 from pathlib import Path
 from uuid import uuid4
@@ -61,6 +62,30 @@ def test_client_passes_the_shared_cases(client, case, caplog):
         items += dict.fromkeys(map(name_warning, caplog.messages))
         actual = " ".join(it if isinstance(it, str) else json.dumps(it) for it in items)
         assert re.fullmatch(re.escape(expected.strip()).replace(r"\*", ".*"), actual, re.DOTALL), (step, actual)
+
+
+@pytest.mark.parametrize("concurrency", [1, 2])
+def test_stream_continues_beside_uninterruptible_handlers(url: str, concurrency: int) -> None:
+    released = threading.Event()
+    # Outside the caller's thread, these must not use up the retries.
+    errors = [RuntimeError("wrong thread")] if concurrency == 1 else []
+
+    def handle(event: reckon.Delivery) -> None:
+        if event.version == 0:
+            released.wait()
+        elif errors:
+            raise errors.pop()
+        else:
+            released.set()
+
+    with reckon.connect(url) as client:
+        steps = Steps(client)
+        steps.append(2)
+        steps.create(f"maxRetries={concurrency - 1}", "ackTimeoutMs=1500")
+        options = {"concurrency": concurrency, "extend_for": 0, "until_caught_up": True}
+        spawn(client.consume, steps.name, handle, **options).result(60)
+        assert released.is_set()
+        assert [text.split()[0] for text in steps.parked()] == ["0"]
 
 
 def test_named_false_differs_from_a_tuned_setting(client):
@@ -228,15 +253,19 @@ class Steps:
         return [f"{event.version} {event.reason}" for event in answer.events]
 
     def hang(self):
-        while not self.parked():
-            time.sleep(0.02)
+        return asyncio.Event().wait() if isinstance(self.client, Awaiting) else threading.Event().wait()
+
+    def tune(self):
+        self.update("ackTimeoutMs=60000")
+        time.sleep(2.5)
 
     def consume(self, handler, extend_for_ms=None, method="consume"):
-        act, handled = (HANDLERS | {"slow": lambda: time.sleep(3.5), "hanging": self.hang})[handler], []
+        handled = []
+        act = (HANDLERS | {"slow": lambda: time.sleep(3.5), "hanging": self.hang, "tuning": self.tune})[handler]
 
         def handle(given):
             events = given if method == "consume_batches" else [given]
-            if any((it.version, it.attempt) == (1, 1) for it in events) and (work := act()):
+            if any(it.version == 1 and (it.attempt == 1 or handler == "hanging") for it in events) and (work := act()):
                 return work
             return handled.append("+".join(str(it.version) for it in events))
 
@@ -249,5 +278,5 @@ class Steps:
         getattr(self.client, method)(self.name, chosen, upcast=True, until_caught_up=True, **options)
         return handled
 
-    def batches(self, handler):
-        return self.consume(handler, method="consume_batches")
+    def batches(self, handler, extend_for_ms=None):
+        return self.consume(handler, extend_for_ms, method="consume_batches")

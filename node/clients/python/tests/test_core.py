@@ -34,7 +34,6 @@ class Script:
 
     is_closed = False
     resolve = _Transport.resolve
-    open_workers = _Transport.open_workers
     start_background = _Transport.start_background
     open_mailbox = _Transport.open_mailbox
     let_send = _Transport.let_send

@@ -1,6 +1,7 @@
 """The window of a consumer against the cases that all packages share."""
 
 import json
+from copy import deepcopy
 from pathlib import Path
 
 import pytest
@@ -8,7 +9,7 @@ from google.protobuf.json_format import ParseDict
 
 from reckon._core.window import Handling, Window, choose_key_window
 from reckon.v1.subscription_pb2 import SubscriptionDefinition
-from reckon.v1.subscriptions_pb2 import Delivery, Park, Retry
+from reckon.v1.subscriptions_pb2 import ConsumerOpened, Delivery, Park, Retry
 
 SHARED = json.loads((Path(__file__).parents[2] / "consume-cases.json").read_text())
 
@@ -29,8 +30,13 @@ def describe(request):
 def test_window_passes_the_shared_cases(case):
     definition = ParseDict(SHARED["defaults"] | case["definition"], SubscriptionDefinition())
     words, deliveries, now_s = [], [None], 0
-    handling = Handling(case["concurrency"], case.get("batchMax", 1), case.get("extendForMs", 0) / 1000)
-    window = Window(definition, handling, case.get("canExtend", False), lambda request: words.extend(describe(request)))
+    handling = Handling(case["concurrency"], case.get("batchMax", 1), case.get("extendForMs", 600_000) / 1000)
+    opened = ConsumerOpened(
+        subscription={"definition": definition},
+        can_extend=case.get("canExtend"),
+        reports_updates=case.get("reportsUpdates"),
+    )
+    window = Window(opened, handling, lambda request: words.extend(describe(request)))
     for step in case["steps"]:
         given, _, expected = step.partition(">")
         match given.split():
@@ -40,6 +46,9 @@ def test_window_passes_the_shared_cases(case):
                 for key in keys:
                     deliveries.append(Delivery(id=len(deliveries), key=key[0], epoch=len(key) - 1, attempt=len(key)))
                     window.receive(deliveries[-1], now_s)
+            case ["update", setting, value]:
+                definition = ParseDict({setting: json.loads(value)}, deepcopy(definition))
+                window.update(definition, now_s)
             case ["abandon", number]:
                 window.abandon(deliveries[int(number)])
             case [result, number]:
@@ -47,7 +56,12 @@ def test_window_passes_the_shared_cases(case):
                 window.finish(deliveries[int(number)], failure, now_s)
             case [method]:
                 getattr(window, method)()
-        for first in window.advance(now_s):
+            case _:
+                pytest.fail(f"unknown step: {step}")
+        starts = window.advance(now_s)
+        words.extend(f"cancel {first.id}" for first, _ in window.hung)
+        window.hung.clear()
+        for first in starts:
             words.append(" ".join(["start", *(str(it.id) for it in window.batch_of(first))]))
         assert ", ".join(words) == expected.strip(), step
         words.clear()

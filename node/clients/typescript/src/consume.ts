@@ -17,6 +17,8 @@ export interface Delivery {
   attempt: number;
   /** The event was parked before. */
   replayed: boolean;
+  /** Aborts when the consumer gives up the handler: see `extendForMs`. A consumer always sets it. */
+  readonly signal?: AbortSignal;
 }
 
 /** Returning acknowledges the event. Throwing `Park` parks it, and any other error retries it. */
@@ -31,7 +33,7 @@ export type BatchHandler<E extends EventBody = EventBody> = (
 export interface ConsumeOptions extends Abortable {
   /** How many handlers run at the same time, each for another key. Default: 1. */
   concurrency?: number | undefined;
-  /** For how long the ack timeout of a running handler is extended. 0: not at all. Default: 10 minutes. */
+  /** How long a handler may run beyond the ack timeout. Then its event is retried. Default: 10 minutes. */
   extendForMs?: number | undefined;
   /** Ends when all stored events are acknowledged, parked, or at other consumers. */
   untilCaughtUp?: boolean | undefined;
@@ -93,29 +95,34 @@ async function run<E extends EventBody>(
       const problem = event ? `failed on ${event.stream}@${event.version}` : "keeps trying";
       warn(`the consumer of ${name} ${problem}: ${explain(error)}`);
     });
-  let ackTimeoutMs = 0n;
   const runner: Runner = {
-    async handle(batch) {
+    async handle(batch, cancellation) {
       const events = batch.flatMap(({ event }) => (event ? [decodeEvent<E>(event)] : []));
       if (events.length < batch.length) return { retry: [{ id: batch[0].id, reason: "the delivery has no event" }] };
       const [first] = events;
-      const deliveries = batch.map(({ attempt, replayed }) => ({ attempt, replayed }));
+      // Node creates a signal at its first use, which is slow.
+      const deliveries = batch.map(({ attempt, replayed }) => ({
+        attempt,
+        replayed,
+        get signal() {
+          return cancellation.signal;
+        },
+      }));
       let result;
       try {
         result = await complete(handler(events, deliveries));
       } catch (error) {
-        if (!(error instanceof Park || error instanceof Retry)) onError(error, first);
+        if (!(error instanceof Park || error instanceof Retry || cancellation.signal.aborted)) onError(error, first);
         return encodeFailure(batch[0].id, error);
       }
       if (isGenerator(result)) throw invalid("the result of the handler", result, "from a function without yield");
       return undefined;
     },
-    reportOverdue: ({ event: { streamId, version } = create(v1.EventSchema) }) =>
-      warn(`the handler of ${name} still runs for ${streamId}@${version} after extendForMs, and blocks its key`),
-    reportLate: ({ event = create(v1.EventSchema) }, tookMs) =>
+    reportHung: ({ event }, error) => onError(error, event && decodeEvent(event)),
+    reportLate: ({ event = create(v1.EventSchema) }, tookMs, ackTimeoutMs) =>
       warn(
         `the handler of ${name} took ${tookMs} ms for ${event.streamId}@${event.version} and exceeded the ack timeout ` +
-          `of ${ackTimeoutMs} ms, so the store ignores its result; raise extendForMs or the subscription's ` +
+          `of ${ackTimeoutMs} ms, so the store ignores its result; raise the subscription's ` +
           "ackTimeoutMs, and do not block the event loop",
       ),
   };
@@ -138,12 +145,10 @@ async function run<E extends EventBody>(
         { signal: opening.signal, resumed, immediately: hasLeft },
         onError,
       );
-      const opened = first.message.case === "opened" ? first.message.value : undefined;
-      const definition = opened?.subscription?.definition ?? create(v1.SubscriptionDefinitionSchema);
-      ackTimeoutMs = definition.ackTimeoutMs;
-      const window = new Window(definition, { concurrency, batchMax, extendForMs }, opened?.canExtend ?? false, call);
+      const opened = first.message.case === "opened" ? first.message.value : create(v1.ConsumerOpenedSchema);
+      const window = new Window(opened, { concurrency, batchMax, extendForMs }, call);
       window.prefetchPause = prefetchPause;
-      const keyWindow = chooseKeyWindow(definition, concurrency);
+      const keyWindow = chooseKeyWindow(window.definition, concurrency);
       if (keyWindow !== open.keyWindow) window.handBack();
       open.keyWindow = keyWindow;
       const consumption: Consumption = new Consumption(call, window, runner, connection.url.timeoutMs);

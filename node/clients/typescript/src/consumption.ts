@@ -11,15 +11,17 @@ type ConsumeCall = Call<typeof v1.ConsumeRequestSchema, typeof v1.ConsumeRespons
 
 export interface Runner {
   /** An error ends the consumer. */
-  handle(batch: Batch): Promise<Failure | undefined>;
-  reportOverdue(delivery: v1.Delivery): void;
-  reportLate(delivery: v1.Delivery, tookMs: number): void;
+  handle(batch: Batch, cancellation: AbortController): Promise<Failure | undefined>;
+  /** An error ends the consumer. */
+  reportHung(delivery: v1.Delivery, error: Error): void;
+  reportLate(delivery: v1.Delivery, tookMs: number, ackTimeoutMs: bigint): void;
 }
 
 /** Runs the handlers for one call of `Consume`. */
 export class Consumption {
-  readonly #running = new Set<Promise<void>>();
-  #over = false;
+  readonly #running = new Map<Batch, AbortController>();
+  /** Set when the call has ended. */
+  #onDone: (() => void) | undefined;
   /** Set when the last request is sent. It limits the wait for the node's confirmation. */
   #leaving: NodeJS.Timeout | undefined;
   #fatal: { error: unknown } | undefined;
@@ -33,22 +35,30 @@ export class Consumption {
 
   /** Returns after all handlers: true if the consumer has left and the store has its results, false if the call broke. */
   async run(untilCaughtUp: boolean): Promise<boolean> {
-    const ticker = setInterval(() => this.#advance(), this.window.tickMs);
+    let ticker = setInterval(() => this.#advance(), this.window.tickMs);
     let answer;
     try {
       this.#advance();
       while ((answer = await nextOrBroken(this.call)) && answer !== "broken") {
-        const { message } = answer;
+        const { message, definition } = answer;
+        if (definition) {
+          this.window.update(definition, performance.now());
+          clearInterval(ticker);
+          ticker = setInterval(() => this.#advance(), this.window.tickMs);
+        }
         if (message.case === "deliveries") this.window.receive(message.value.deliveries, performance.now());
         if (message.case === "caughtUp" && untilCaughtUp) this.window.drain();
         this.#advance();
       }
     } finally {
-      this.#over = true;
-      clearInterval(ticker);
+      this.window.disconnect();
       clearTimeout(this.#leaving);
       this.call.cancel();
-      await Promise.all(this.#running);
+      await new Promise<void>((resolve) => {
+        this.#onDone = resolve;
+        this.#advance();
+      });
+      clearInterval(ticker);
     }
     if (this.#fatal) throw this.#fatal.error;
     return answer !== "broken" && this.#leaving !== undefined;
@@ -60,30 +70,42 @@ export class Consumption {
   }
 
   #advance(followsHandler = false): void {
-    if (this.#over) return;
-    for (const batch of this.window.advance(performance.now())) {
-      const followsSettle = followsHandler && !this.window.hasUnsentAcks;
-      const handled: Promise<void> = this.#runHandler(batch, followsSettle).then(() => {
-        this.#running.delete(handled);
-      });
-      this.#running.add(handled);
-    }
-    for (const delivery of this.window.overdue.splice(0)) this.runner.reportOverdue(delivery);
-    if (!this.window.hasLeft || this.#leaving) return;
+    const starts = this.window.advance(performance.now());
+    for (const { batch, reason } of this.window.hung.splice(0)) this.#giveUp(batch, reason);
+    for (const batch of starts) void this.#runHandler(batch, followsHandler && !this.window.hasUnsentAcks);
+    if (this.window.isDone) this.#onDone?.();
+    if (!this.window.hasLeft || this.#leaving || this.#onDone) return;
     const error = new UnavailableError("the node did not end the call", { retryable: true });
     this.#leaving = setTimeout(() => this.call.cancel(error), this.timeoutMs);
   }
 
+  #giveUp(batch: Batch, reason: string): void {
+    const timeout = new DOMException(`${reason}; see extendForMs`, "TimeoutError");
+    this.#running.get(batch)?.abort(timeout);
+    this.#running.delete(batch);
+    try {
+      this.runner.reportHung(batch[0], timeout);
+    } catch (error) {
+      this.#fatal ??= { error };
+      this.window.stop();
+    }
+  }
+
   async #runHandler(batch: Batch, followsSettle: boolean): Promise<void> {
+    const cancellation = new AbortController();
+    this.#running.set(batch, cancellation);
     // Handlers that never wait would keep gRPC from sending the results.
     if (followsSettle) for (let turn = 0; turn < SEND_LOOP_ITERATIONS; turn++) await setImmediate();
     const [delivery] = batch;
     const beganMs = performance.now();
     try {
-      const failure = await this.runner.handle(batch);
+      const failure = await this.runner.handle(batch, cancellation);
+      if (!this.#running.delete(batch)) return;
       const nowMs = performance.now();
-      if (this.window.finish(delivery, failure, nowMs)) this.runner.reportLate(delivery, Math.round(nowMs - beganMs));
+      if (this.window.finish(delivery, failure, nowMs))
+        this.runner.reportLate(delivery, Math.round(nowMs - beganMs), this.window.definition.ackTimeoutMs);
     } catch (error) {
+      if (!this.#running.delete(batch)) return;
       this.#fatal ??= { error };
       this.window.abandon(delivery);
     }

@@ -1,8 +1,8 @@
 // Decides what one call of `Consume` requests, handles and reports. `consume-cases.json` has examples.
 
-import type { MessageInitShape } from "@bufbuild/protobuf";
+import { create, type MessageInitShape } from "@bufbuild/protobuf";
 import type { Failure } from "./failure.js";
-import type * as v1 from "./gen/v1.js";
+import * as v1 from "./gen/v1.js";
 import * as limits from "./limits.js";
 
 /** How a consumer runs its handler. Batches need a concurrency of 1. */
@@ -24,10 +24,11 @@ export interface Requests {
 interface Lane {
   running: Batch;
   beganMs: number;
-  /** When the ack timeout last began, and the longest time that it has run. */
+  /** When the ack timeout last began, and when the handler counts as hanging. */
   renewedMs: number;
-  silenceMs: number;
-  isOverdue?: true;
+  deadlineMs: number;
+  isLate: boolean;
+  mayBeLate: boolean;
   behind: v1.Delivery[];
 }
 
@@ -47,18 +48,20 @@ export function chooseKeyWindow(definition: v1.SubscriptionDefinition, concurren
 
 /** The unsettled deliveries of one call. It has no clock. Call `advance` after each change, and once per `tickMs`. */
 export class Window {
-  readonly tickMs: number;
+  definition: v1.SubscriptionDefinition;
+  tickMs = 0;
   /** The number of events to handle without prefetching or batches. The next call continues with it. */
   prefetchPause = 0;
-  /** Their handlers have passed the limit of the extension. The caller reports and removes them. */
-  readonly overdue: v1.Delivery[] = [];
+  /** Their handlers are given up. The caller removes them, and must not pass on their results. */
+  readonly hung: { batch: Batch; reason: string }[] = [];
   hasLeft = false;
   /** Events of this call are delivered again, and only a new call reports again that it has caught up. */
   needsNewCall = false;
 
-  readonly #ackTimeoutMs: number;
-  readonly #waitMsMax: number;
-  readonly #prefetchMax: number;
+  #ackTimeoutMs = 0;
+  #runMsMax = 0;
+  #waitMsMax = 0;
+  #prefetchMax = 0;
   /** These wait for a free handler. Their ack timeouts may be running. */
   #waiting: { delivery: v1.Delivery; sinceMs: number }[] = [];
   readonly #lanes = new Map<string, Lane>();
@@ -66,7 +69,7 @@ export class Window {
   readonly #revocations = new Map<string, Revocation>();
   readonly #acks: bigint[] = [];
   #acksDueMs = 0;
-  #extensionDueMs = 0;
+  #checkDueMs = 0;
   #waitingRenewedMs = 0;
   #unmetDemand = 0;
   /** No delivery id exceeds the sum of all demands. */
@@ -79,18 +82,16 @@ export class Window {
   #hasAbandoned = false;
 
   constructor(
-    definition: v1.SubscriptionDefinition,
+    private readonly opened: v1.ConsumerOpened,
     private readonly handling: Handling,
-    private readonly canExtend: boolean,
     private readonly requests: Requests,
   ) {
-    this.#ackTimeoutMs = Number(definition.ackTimeoutMs) || Infinity;
-    this.#waitMsMax = Math.min(this.#ackTimeoutMs / limits.ACK_TIMEOUT_DIVISOR, limits.PREFETCH_WAIT_MS_MAX);
-    this.tickMs = Math.min(this.#waitMsMax / 2, limits.CONSUMER_TICK_MS_MAX);
-    const share = Math.floor(definition.maxInFlight / Math.max(definition.poolSize, 1)) - handling.concurrency;
-    // Without retries, a frozen process would let the store park all prefetched events.
-    this.#prefetchMax =
-      definition.maxRetries && handling.batchMax === 1 ? Math.max(0, Math.min(share, limits.PREFETCH_EVENTS_MAX)) : 0;
+    this.definition = opened.subscription?.definition ?? create(v1.SubscriptionDefinitionSchema);
+    this.#deriveLimits();
+  }
+
+  get isDone(): boolean {
+    return this.hasLeft && this.#lanes.size === 0;
   }
 
   get hasUnsentAcks(): boolean {
@@ -102,6 +103,17 @@ export class Window {
     this.#enqueue(deliveries, nowMs);
   }
 
+  /** Follows a changed definition. The store does not shorten running ack timeouts. */
+  update(definition: v1.SubscriptionDefinition, nowMs: number): void {
+    for (const lane of this.#lanes.values()) this.#renew(lane, nowMs);
+    this.#checkDueMs = this.#waitingRenewedMs = nowMs;
+    const { concurrency } = this.handling;
+    if (chooseKeyWindow(definition, concurrency) !== chooseKeyWindow(this.definition, concurrency)) this.handBack();
+    this.definition = definition;
+    this.#deriveLimits();
+    for (const lane of this.#lanes.values()) lane.deadlineMs = Math.max(lane.deadlineMs, lane.beganMs + this.#runMsMax);
+  }
+
   /** Records the result of a handler. Returns whether it has missed the ack timeout. */
   finish(delivery: v1.Delivery, failure: Failure | undefined, nowMs: number): boolean {
     const key = keyOf(delivery);
@@ -109,9 +121,8 @@ export class Window {
     const lane = this.#lanes.get(key);
     if (!lane) throw new Error(`no handler runs for the key ${key}`);
     const { running, beganMs, renewedMs } = lane;
-    renew(lane, nowMs);
-    const isLate = lane.silenceMs > this.#ackTimeoutMs;
-    const mayBeLate = lane.silenceMs >= this.#ackTimeoutMs - 2 * this.#waitMsMax;
+    this.#renew(lane, nowMs);
+    const { isLate, mayBeLate } = lane;
     if (running.length > 1 && mayBeLate) this.handBack();
     if (running.length > 1 && failure) {
       // The events run again one by one, so that only the failing ones use up retries.
@@ -124,6 +135,7 @@ export class Window {
     this.prefetchPause = Math.max(this.prefetchPause - 1, 0);
     if (failure) {
       this.#settle(failure);
+      if (failure.park && this.opened.reportsUpdates && !this.definition.holdKey && !mayBeLate) return false;
     } else {
       for (const { id } of running) this.#acks.push(id);
       if (tookMs >= limits.ACK_DELAY_MS) this.#acksDueMs = nowMs;
@@ -163,39 +175,66 @@ export class Window {
 
   /** Sends the requests that are due, and returns the deliveries whose handlers must start. */
   advance(nowMs: number): Batch[] {
-    if (this.hasLeft) return [];
+    const isCheckDue = nowMs >= this.#checkDueMs;
+    if (isCheckDue) {
+      this.#checkDueMs = nowMs + this.#waitMsMax;
+      this.#giveUpHanging(nowMs);
+    }
     const waitedMs = nowMs - (this.#waiting[0]?.sinceMs ?? nowMs);
-    if (waitedMs > this.#waitMsMax) this.handBack();
+    if (waitedMs > this.#waitMsMax && !this.hasLeft) this.handBack();
     const starts = this.#continueLanes(nowMs);
     this.#assignWaiting(starts, nowMs);
+    if (this.hasLeft) return [];
     const isEnding = this.#stopping || this.#draining;
     const silenceMs = Math.min(waitedMs, nowMs - this.#waitingRenewedMs);
     if ((isEnding && this.#lanes.size === 0) || silenceMs > this.#ackTimeoutMs - this.#waitMsMax) {
       this.#leave();
-    } else if ((isEnding || this.#lanes.size === this.handling.concurrency) && this.#doAllHang(nowMs)) {
-      // Only then does a consumer on standby take over.
-      this.handBack();
-      this.#leave();
     } else {
-      this.#extend(nowMs);
+      if (isCheckDue && this.opened.canExtend) this.#extend(nowMs);
       const free = isEnding ? 0 : this.handling.concurrency - this.#lanes.size;
       this.#request(free * this.#batchSize, starts.length > 0, nowMs);
     }
     return starts;
   }
 
-  /** Whether the store has taken back the events of all handlers. */
-  #doAllHang(nowMs: number): boolean {
-    for (const { isOverdue, renewedMs } of this.#lanes.values())
-      if (!isOverdue || nowMs - renewedMs <= this.#ackTimeoutMs + this.#waitMsMax) return false;
-    return true;
+  /** Sends no more requests, because the call has ended. */
+  disconnect(): void {
+    this.#stopping = this.hasLeft = true;
+  }
+
+  #deriveLimits(): void {
+    const { definition, handling } = this;
+    this.#ackTimeoutMs = Number(definition.ackTimeoutMs) || Infinity;
+    this.#runMsMax = handling.extendForMs + this.#ackTimeoutMs;
+    this.#waitMsMax = Math.min(this.#ackTimeoutMs / limits.ACK_TIMEOUT_DIVISOR, limits.PREFETCH_WAIT_MS_MAX);
+    this.tickMs = Math.min(this.#waitMsMax / 2, limits.CONSUMER_TICK_MS_MAX);
+    const share = Math.floor(definition.maxInFlight / Math.max(definition.poolSize, 1)) - handling.concurrency;
+    // Without retries, a frozen process would let the store park all prefetched events.
+    this.#prefetchMax =
+      definition.maxRetries && handling.batchMax === 1 ? Math.max(0, Math.min(share, limits.PREFETCH_EVENTS_MAX)) : 0;
+  }
+
+  #renew(lane: Lane, nowMs: number): void {
+    const silenceMs = nowMs - lane.renewedMs;
+    lane.isLate ||= silenceMs > this.#ackTimeoutMs;
+    lane.mayBeLate ||= silenceMs >= this.#ackTimeoutMs - 2 * this.#waitMsMax;
+    lane.renewedMs = nowMs;
+  }
+
+  #giveUpHanging(nowMs: number): void {
+    for (const [key, { running, beganMs, deadlineMs }] of this.#lanes) {
+      if (nowMs < deadlineMs || this.#finishedKeys.includes(key)) continue;
+      const reason = `the handler did not end within ${Math.round(deadlineMs - beganMs)} ms`;
+      this.finish(running[0], { retry: [{ id: running[0].id, reason }] }, nowMs);
+      this.hung.push({ batch: running, reason });
+    }
   }
 
   #leave(): void {
     const restIsUnhandled = this.#lanes.size === 0 && !this.#hasAbandoned;
     if (restIsUnhandled || this.hasUnsentAcks) this.#settle({ restIsUnhandled });
     this.requests.end();
-    this.hasLeft = true;
+    this.disconnect();
   }
 
   #enqueue(deliveries: v1.Delivery[], sinceMs: number): void {
@@ -238,7 +277,15 @@ export class Window {
 
   #openLane(first: v1.Delivery, behind: v1.Delivery[], nowMs: number): Batch {
     const running: Batch = [first];
-    this.#lanes.set(keyOf(first), { running, beganMs: nowMs, renewedMs: nowMs, silenceMs: 0, behind });
+    this.#lanes.set(keyOf(first), {
+      running,
+      beganMs: nowMs,
+      renewedMs: nowMs,
+      deadlineMs: nowMs + this.#runMsMax,
+      isLate: false,
+      mayBeLate: false,
+      behind,
+    });
     return running;
   }
 
@@ -253,18 +300,11 @@ export class Window {
 
   /** Restarts the ack timeouts of slow handlers, and of the events that wait for them. */
   #extend(nowMs: number): void {
-    if (!this.canExtend || nowMs < this.#extensionDueMs) return;
-    this.#extensionDueMs = nowMs + this.#waitMsMax;
     const extend: bigint[] = [];
     for (const lane of this.#lanes.values()) {
-      const tookMs = nowMs - lane.beganMs;
-      if (this.#waitMsMax <= tookMs && tookMs < this.handling.extendForMs) {
-        renew(lane, nowMs);
-        for (const { id } of lane.running) extend.push(id);
-      } else if (!lane.isOverdue && tookMs >= this.#ackTimeoutMs) {
-        lane.isOverdue = true;
-        this.overdue.push(lane.running[0]);
-      }
+      if (nowMs - lane.beganMs < this.#waitMsMax) continue;
+      this.#renew(lane, nowMs);
+      for (const { id } of lane.running) extend.push(id);
     }
     if (extend.length > 0) {
       this.#waitingRenewedMs = nowMs;
@@ -303,7 +343,7 @@ export class Window {
       this.#unmetDemand += events;
       this.#demandedMs = nowMs;
     } else if (this.#unmetDemand > capacity && nowMs - this.#demandedMs >= this.tickMs) {
-      // With unmet demand, the store would repeat the event of a hanging handler until it is parked.
+      // With unmet demand, further events would wait here for a slow handler.
       this.#demand("set", capacity);
       this.#unmetDemand = capacity;
     }
@@ -318,11 +358,6 @@ export class Window {
     const value = { ...rest, ack: this.#acks.splice(0) };
     if (!this.hasLeft) this.requests.send({ message: { case: "settle", value } });
   }
-}
-
-function renew(lane: Lane, nowMs: number): void {
-  lane.silenceMs = Math.max(lane.silenceMs, nowMs - lane.renewedMs);
-  lane.renewedMs = nowMs;
 }
 
 function keyOf(delivery: v1.Delivery): string {

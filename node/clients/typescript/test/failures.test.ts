@@ -233,6 +233,19 @@ test("untilCaughtUp waits for a retry", async (t) => {
   assert.deepEqual(attempts, [1, 2]);
 });
 
+test("hanging handler is aborted after its call broke", async (t) => {
+  const opened = message("opened", { subscription: { definition: { ackTimeoutMs: 20n } } });
+  const answers = [opened, message("deliveries", { deliveries: [{ id: 1n, event: {} }] })];
+  const { store } = await scripted(t, consume, [{ answers }, { error: refusal(status.PERMISSION_DENIED, "REVOKED") }]);
+  const signals: (AbortSignal | undefined)[] = [];
+  const options = { extendForMs: 0, onError: () => undefined };
+  await assert.rejects(
+    store.consume("c", (_, { signal }) => new Promise(() => signals.push(signal)), options),
+    /REVOKED/,
+  );
+  assert.equal(signals[0]?.aborted, true);
+});
+
 test("failing follower warns once", async (t) => {
   const header = message("header", {});
   const failing = { answers: [header], error: refusal(status.UNAVAILABLE, "KEY_UNAVAILABLE") };

@@ -11,6 +11,7 @@ interface Case {
   concurrency: number;
   batchMax?: number;
   canExtend?: boolean;
+  reportsUpdates?: boolean;
   extendForMs?: number;
   keyWindow: number;
   needsNewCall: boolean;
@@ -34,14 +35,23 @@ function describe({ message }: v1.ConsumeRequest): string[] {
 
 for (const { name, concurrency, keyWindow, needsNewCall, steps, definition: fields, ...options } of shared.cases)
   test(name, () => {
-    const definition = fromJson(v1.SubscriptionDefinitionSchema, { ...shared.defaults, ...fields });
+    const define = () => fromJson(v1.SubscriptionDefinitionSchema, { ...shared.defaults, ...fields });
     const words: string[] = [];
     const deliveries: v1.Delivery[] = [];
-    const { batchMax = 1, extendForMs = 0, canExtend = false } = options;
-    const window = new Window(definition, { concurrency, batchMax, extendForMs }, canExtend, {
-      send: (request) => words.push(...describe(create(v1.ConsumeRequestSchema, request))),
-      end: () => words.push("end"),
+    const { batchMax = 1, extendForMs = 600_000, canExtend = false, reportsUpdates = false } = options;
+    const opened = create(v1.ConsumerOpenedSchema, {
+      subscription: { definition: define() },
+      canExtend,
+      reportsUpdates,
     });
+    const window = new Window(
+      opened,
+      { concurrency, batchMax, extendForMs },
+      {
+        send: (request) => words.push(...describe(create(v1.ConsumeRequestSchema, request))),
+        end: () => words.push("end"),
+      },
+    );
     const deliver = (key: string) => {
       const id = BigInt(deliveries.length + 1);
       deliveries.push(
@@ -57,10 +67,15 @@ for (const { name, concurrency, keyWindow, needsNewCall, steps, definition: fiel
       if (verb === "wait") nowMs += Number(values[0]);
       else if (verb === "receive") values.forEach(deliver);
       else if (verb === "drain" || verb === "stop") window[verb]();
-      else if (verb === "abandon") window.abandon(named());
+      else if (verb === "update") {
+        fields[String(values[0])] = JSON.parse(String(values[1])) as number | boolean;
+        window.update(define(), nowMs);
+      } else if (verb === "abandon") window.abandon(named());
       else window.finish(named(), verb === "ack" ? undefined : { [verb]: [{ id: named().id, reason: "" }] }, nowMs);
-      words.push(...window.advance(nowMs).map((batch) => `start ${batch.map(({ id }) => id).join(" ")}`));
+      const starts = window.advance(nowMs);
+      words.push(...window.hung.splice(0).map(({ batch }) => `cancel ${batch[0].id}`));
+      words.push(...starts.map((batch) => `start ${batch.map(({ id }) => id).join(" ")}`));
       assert.equal(words.splice(0).join(", "), expected, step);
     }
-    assert.deepEqual([window.needsNewCall, chooseKeyWindow(definition, concurrency)], [needsNewCall, keyWindow]);
+    assert.deepEqual([window.needsNewCall, chooseKeyWindow(define(), concurrency)], [needsNewCall, keyWindow]);
   });

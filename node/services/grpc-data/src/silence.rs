@@ -62,7 +62,10 @@ impl Repeat for v1::ConsumeResponse {
         use v1::consume_response::Message;
         match self.message {
             Some(Message::CaughtUp(_)) => self.clone(),
-            _ => Self { message: Some(Message::Deliveries(v1::Deliveries::default())) },
+            _ => Self {
+                message: Some(Message::Deliveries(v1::Deliveries::default())),
+                definition: None,
+            },
         }
     }
 }

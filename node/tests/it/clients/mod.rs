@@ -1,6 +1,7 @@
 //! Tests the packages in `node/clients` as a user gets them: installed in a project outside the checkout.
 
 pub mod program;
+mod rust;
 
 use std::fs;
 use std::path::{Path, PathBuf};

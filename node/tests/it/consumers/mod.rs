@@ -2,6 +2,7 @@
 
 mod definitions;
 mod failover;
+mod handlers;
 mod parking;
 mod peek;
 mod versions;

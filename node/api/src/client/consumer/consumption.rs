@@ -40,6 +40,12 @@ pub enum Consumed {
     Standby(bool),
 }
 
+/// Any message of a call.
+pub(super) enum Received {
+    Consumed(Consumed),
+    Definition(Box<v1::SubscriptionDefinition>),
+}
+
 impl Client {
     /// Opens one call of `Consume` and waits until the server has confirmed it. Retries on other endpoints within the
     /// client's deadline.
@@ -80,6 +86,7 @@ impl Client {
 
 impl Consumption {
     /// Returns the server's first answer: the subscription, and whether the consumer is on standby.
+    /// [`Self::next`] replaces its definition after an update.
     pub fn opened(&self) -> &v1::ConsumerOpened {
         &self.opened
     }
@@ -103,22 +110,36 @@ impl Consumption {
     /// [`Self::finish`]. After an error the call cannot be used any more; the client's next call goes to the leader
     /// that the server named, or to another endpoint.
     pub async fn next(&mut self) -> Result<Option<Consumed>, Error> {
-        loop {
+        while let Some(received) = self.receive().await? {
+            if let Received::Consumed(consumed) = received {
+                return Ok(Some(consumed));
+            }
+        }
+        Ok(None)
+    }
+
+    pub(super) async fn receive(&mut self) -> Result<Option<Received>, Error> {
+        let consumed = loop {
             let error = match self.answers.message().await {
+                Ok(Some(v1::ConsumeResponse { definition: Some(definition), .. })) => {
+                    self.opened.subscription.get_or_insert_default().definition =
+                        Some(definition.clone());
+                    return Ok(Some(Received::Definition(Box::new(definition))));
+                }
                 Ok(Some(answer)) => match answer.message {
                     Some(consume_response::Message::Deliveries(v1::Deliveries { deliveries }))
                         if !deliveries.is_empty() =>
                     {
-                        return Ok(Some(Consumed::Deliveries(deliveries)));
+                        break Consumed::Deliveries(deliveries);
                     }
                     Some(consume_response::Message::CaughtUp(v1::CaughtUp {
                         next_position,
                         ..
                     })) => {
-                        return Ok(Some(Consumed::CaughtUp { next_position }));
+                        break Consumed::CaughtUp { next_position };
                     }
                     Some(consume_response::Message::Role(v1::ConsumerRole { standby })) => {
-                        return Ok(Some(Consumed::Standby(standby)));
+                        break Consumed::Standby(standby);
                     }
                     Some(consume_response::Message::Opened(_)) => Error::Protocol {
                         message: "a consumer received a second `opened`".to_owned(),
@@ -131,7 +152,8 @@ impl Consumption {
             };
             self.client.shared.endpoints.choose_next(&self.target, &error);
             return Err(error);
-        }
+        };
+        Ok(Some(Received::Consumed(consumed)))
     }
 
     fn send(&self, message: consume_request::Message) {

@@ -38,11 +38,13 @@
 //! ```
 
 mod consumption;
+mod limits;
 mod options;
-mod order;
-mod pace;
 mod run;
 mod settlement;
+mod window;
+
+use std::time::Duration;
 
 pub use consumption::{Consumed, Consumption};
 pub use options::ConsumerOptions;
@@ -59,6 +61,8 @@ pub struct Consumer {
     subscription: v1::SubscriptionRef,
     options: ConsumerOptions,
     upcast: bool,
+    extend_for: Duration,
+    waits_for_retries: bool,
     observe: Box<dyn FnMut(Progress) + Send>,
 }
 
@@ -66,7 +70,7 @@ pub struct Consumer {
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 pub enum Progress {
-    /// A call is open: the first one, or another one after an interruption.
+    /// A call is open: the first one, or another one after an interruption or a return of prefetched events.
     Opened(Box<v1::ConsumerOpened>),
     /// True: the consumer is on standby, because the subscription already has `pool_size` active consumers. False: it
     /// is active now.
@@ -78,6 +82,20 @@ pub enum Progress {
     },
     /// A call broke, or could not be opened within the client's deadline. The consumer retries.
     Interrupted(Error),
+    /// The subscription has a new definition, which the consumer follows.
+    Updated(Box<v1::SubscriptionDefinition>),
+    /// A handler has returned an error or a retry without a delay, or has panicked.
+    Failed {
+        /// The first delivery of the handler.
+        delivery: Box<v1::Delivery>,
+        reason: String,
+    },
+    /// A handler was dropped at the limit of [`Consumer::extend_for`], which counts as a failure.
+    Hung {
+        /// The first delivery of the handler.
+        delivery: Box<v1::Delivery>,
+        reason: String,
+    },
 }
 
 impl std::fmt::Debug for Consumer {
@@ -97,6 +115,8 @@ impl Client {
             subscription: subscription.into(),
             options: ConsumerOptions::default(),
             upcast: false,
+            extend_for: ConsumerOptions::EXTEND_FOR_DEFAULT,
+            waits_for_retries: false,
             observe: Box::new(|_| {}),
         }
     }
@@ -114,6 +134,21 @@ impl Consumer {
     #[must_use]
     pub fn upcast(mut self, upcast: bool) -> Self {
         self.upcast = upcast;
+        self
+    }
+
+    /// Sets how long a handler may run beyond the subscription's ack timeout. Then it is dropped, and its event is
+    /// retried. Default: 10 minutes.
+    #[must_use]
+    pub fn extend_for(mut self, time: Duration) -> Self {
+        self.extend_for = time;
+        self
+    }
+
+    /// Sets whether [`ConsumerOptions::until_caught_up`] also waits for the retries of the handlers. Default: false.
+    #[must_use]
+    pub fn wait_for_retries(mut self, waits: bool) -> Self {
+        self.waits_for_retries = waits;
         self
     }
 
@@ -159,7 +194,27 @@ impl Consumer {
         H: Fn(v1::Delivery) -> F,
         F: Future<Output = Option<Settlement>>,
     {
-        let handler = &handler;
-        Run::new(self, |ticket, delivery| work(handler, ticket, delivery)).run(shutdown).await
+        let single = &|mut batch: Vec<v1::Delivery>| handler(batch.swap_remove(0));
+        Run::new(self, 1, |key, batch| work(single, key, batch)).run(shutdown).await
+    }
+
+    /// Like [`Self::run`], with one list of up to `events_max` available events at a time. After a retry or a park, the
+    /// list runs again event by event; only these runs use up retries or park events.
+    pub async fn run_batches<H, F>(
+        mut self,
+        events_max: usize,
+        handler: H,
+        shutdown: impl Future<Output = ()>,
+    ) -> Result<(), Error>
+    where
+        H: Fn(Vec<v1::Delivery>) -> F,
+        F: Future<Output: IntoSettlement>,
+    {
+        self.options.concurrency = 1;
+        let settle = &|batch| {
+            let handling = handler(batch);
+            async move { Some(handling.await.into_settlement()) }
+        };
+        Run::new(self, events_max, |key, batch| work(settle, key, batch)).run(shutdown).await
     }
 }

@@ -36,6 +36,8 @@ impl ConsumerOptions {
     pub const KEY_WINDOW_DEFAULT: u32 = 64;
     /// Shorter than the 30 seconds that Kubernetes allows a pod for its shutdown.
     pub const DRAIN_TIMEOUT_DEFAULT: Duration = Duration::from_secs(25);
+    /// The default of [`Consumer::extend_for`](super::Consumer::extend_for).
+    pub const EXTEND_FOR_DEFAULT: Duration = Duration::from_mins(10);
 }
 
 impl Default for ConsumerOptions {

@@ -1,370 +1,320 @@
 //! Runs a consumer: opens calls one after the other, and runs the handlers for their events.
 
+use std::collections::HashMap;
+use std::future::pending;
 use std::panic::AssertUnwindSafe;
 use std::pin::{Pin, pin};
 
-use futures::future::OptionFuture;
+use futures::future::{AbortHandle, Abortable, abortable};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
-use tokio::time::{Duration, Instant};
+use tokio::time::{Duration, Instant, sleep, timeout};
 
-use super::consumption::{Consumed, Consumption};
-use super::options::ConsumerOptions;
-use super::order::{KeyOrder, Ticket};
-use super::pace::Pace;
+use super::consumption::{Consumed, Consumption, Received};
 use super::settlement::Settlement;
+use super::window::{Handling, Leftover, Request, Window, key_of};
 use super::{Consumer, Progress};
 use crate::client::backoff::Backoff;
 use crate::client::{Client, Error};
-use crate::v1::{self, demand};
+use crate::v1;
 
-/// The maximum number of handlers that are started before results are sent and messages are received.
-const BURST_EVENTS_MAX: usize = 256;
+/// The key and the result of a handler. `None`: the handler stops the consumer.
+type Done = (String, Option<Settlement>);
 
-/// The maximum time for which results wait while handlers are started that end immediately.
-const BURST_TIME_MAX: Duration = Duration::from_millis(2);
-
-/// More events are requested only when the free part of the window is at least the window divided by this number. So
-/// one message requests many events.
-const WINDOW_FREE_DIVISOR: usize = 4;
-
-/// The result of a handler and its delivery. `None`: the handler stops the consumer.
-type Done = (Ticket, Option<Settlement>);
-
-/// A running handler. If it ends immediately, its memory is reused for the next handler.
-type Slot<W> = Pin<Box<OptionFuture<W>>>;
-
-/// Runs the handler for one delivery. A panic becomes a retry.
-pub(super) async fn work<H, F>(handler: &H, ticket: Ticket, delivery: v1::Delivery) -> Done
+/// Runs the handler once. A panic becomes a retry.
+pub(super) async fn work<H, F>(handler: &H, key: String, batch: Vec<v1::Delivery>) -> Done
 where
-    H: Fn(v1::Delivery) -> F,
+    H: Fn(Vec<v1::Delivery>) -> F,
     F: Future<Output = Option<Settlement>>,
 {
-    let handling = async { handler(delivery).await };
+    let handling = async { handler(batch).await };
     // Unwind safety: the handler shares state only with the caller's code, not with the consumer.
     let settlement = AssertUnwindSafe(handling).catch_unwind().await;
-    (ticket, settlement.unwrap_or_else(|panic| Some(Settlement::of_panic(&*panic))))
+    (key, settlement.unwrap_or_else(|panic| Some(Settlement::of_panic(&*panic))))
 }
 
 /// A running consumer.
-pub(super) struct Run<M, W: Future<Output = Done>> {
-    client: Client,
-    subscription: v1::SubscriptionRef,
-    options: ConsumerOptions,
-    upcast: bool,
-    observe: Box<dyn FnMut(Progress) + Send>,
-    /// Creates the future that handles a delivery.
+pub(super) struct Run<M, W> {
+    consumer: Consumer,
+    /// Creates the future of a handler.
     work: M,
-    order: KeyOrder,
-    running: FuturesUnordered<Slot<W>>,
-    /// Memory for the next handler.
-    spare: Option<Slot<W>>,
-    /// Results that are not sent yet.
-    results: v1::Settle,
-    results_count: usize,
-    /// The number of events that are requested but have not arrived.
-    requested: usize,
-    pace: Pace,
-    settled: u64,
-    /// In the current call, all stored events have been delivered.
-    caught_up: bool,
-    /// A handler has stopped the consumer.
-    stopped: bool,
+    window: Window,
+    call: Option<Consumption>,
+    running: FuturesUnordered<Abortable<W>>,
+    cancellations: HashMap<String, AbortHandle>,
+    /// The caller or a handler has stopped the consumer.
+    is_stopped: bool,
     /// The backoff between calls that break before they deliver an event.
     backoff: Backoff,
 }
 
-/// Why a call ends.
-enum End {
-    /// The caller or a handler requested a shutdown, or a condition in the options is met.
-    Finished,
-    Broken(Error),
-}
-
 impl<M, W> Run<M, W>
 where
-    M: Fn(Ticket, v1::Delivery) -> W,
+    M: Fn(String, Vec<v1::Delivery>) -> W,
     W: Future<Output = Done>,
 {
-    pub fn new(consumer: Consumer, work: M) -> Self {
-        let Consumer { client, subscription, mut options, upcast, observe } = consumer;
-        options.concurrency = options.concurrency.max(1);
-        options.window = options.window.max(1);
-        options.key_window = options.key_window.max(1);
+    pub fn new(consumer: Consumer, batch_max: usize, work: M) -> Self {
+        let options = &consumer.options;
+        let handling = Handling {
+            concurrency: options.concurrency.max(1),
+            batch_max: batch_max.max(1),
+            events_max: options.window.max(1),
+            key_window_max: options.key_window.max(1),
+            extend_for: consumer.extend_for,
+        };
+        let limit = options.limit.and_then(|it| it.try_into().ok()).unwrap_or(usize::MAX);
         Self {
-            order: KeyOrder::new(options.window),
+            window: Window::new(handling, limit, Instant::now()),
+            call: None,
             running: FuturesUnordered::new(),
-            spare: None,
-            results: v1::Settle::default(),
-            results_count: 0,
-            requested: 0,
-            pace: Pace::new(options.concurrency, options.window, Instant::now()),
-            settled: 0,
-            caught_up: false,
-            stopped: false,
-            backoff: new_backoff(&client),
-            client,
-            subscription,
-            options,
-            upcast,
-            observe,
+            cancellations: HashMap::new(),
+            is_stopped: false,
+            backoff: new_backoff(&consumer.client),
+            consumer,
             work,
         }
     }
 
     pub async fn run(mut self, shutdown: impl Future<Output = ()>) -> Result<(), Error> {
-        let mut shutdown = pin!(shutdown.fuse());
-        let (mut wait, mut has_begun) = (Duration::ZERO, false);
-        while !self.is_finished() {
+        let result = self.run_calls(pin!(shutdown.fuse())).await;
+        self.drain().await;
+        result
+    }
+
+    async fn run_calls(
+        &mut self,
+        mut shutdown: Pin<&mut impl Future<Output = ()>>,
+    ) -> Result<(), Error> {
+        let client = self.consumer.client.clone();
+        let mut wait = Duration::ZERO;
+        let mut has_begun = false;
+        while !self.is_stopped && self.window.events_left > 0 {
             let Some(opened) = self.open(wait, shutdown.as_mut()).await else { break };
             let was_open = opened.is_ok();
             has_begun |= was_open;
-            let error = match opened {
-                Ok(mut call) => {
-                    self.handle_opened(call.opened());
-                    match self.run_call(&mut call, shutdown.as_mut()).await {
-                        End::Finished => {
-                            self.drain(Some(call)).await;
-                            return Ok(());
-                        }
-                        End::Broken(error) => error,
-                    }
-                }
-                Err(error) => error,
+            let ended = match opened {
+                Ok(call) => self.run_call(call, shutdown.as_mut()).await,
+                Err(error) => Err(error),
             };
-            self.discard_call_state();
+            let Err(error) = ended else {
+                if self.is_stopped || !self.needs_new_call() {
+                    break;
+                }
+                self.close_call().await;
+                wait = Duration::ZERO;
+                continue;
+            };
             // A file or function can supply the next token late.
-            let awaits_token =
-                has_begun && self.client.shared.endpoints.discard_expired_token(&error);
+            let awaits_token = has_begun && client.shared.endpoints.discard_expired_token(&error);
             if was_open && awaits_token {
-                wait = self.client.delay_after_expiry();
+                wait = client.delay_after_expiry();
                 continue;
             }
             if !error.retryable() && !awaits_token {
-                self.drain(None).await;
                 return Err(error);
             }
             tracing::debug!(%error, "a consumer was interrupted");
             wait = self.backoff.next_delay().max(error.retry_after().unwrap_or_default());
-            (self.observe)(Progress::Interrupted(error));
+            (self.consumer.observe)(Progress::Interrupted(error));
         }
-        self.drain(None).await;
         Ok(())
     }
 
-    /// Waits for `wait`, then opens a call. Meanwhile handlers of the previous call can end. Returns `None` on
-    /// shutdown.
-    async fn open<S>(
+    fn needs_new_call(&self) -> bool {
+        match self.window.leftover {
+            Leftover::None => false,
+            Leftover::Retries => self.consumer.waits_for_retries,
+            Leftover::HandedBack => true,
+        }
+    }
+
+    /// Waits for `wait`, then opens a call. Meanwhile handlers of the previous call can end. Returns `None` if the
+    /// consumer is stopped.
+    async fn open(
         &mut self,
         wait: Duration,
-        mut shutdown: Pin<&mut S>,
-    ) -> Option<Result<Consumption, Error>>
-    where
-        S: Future<Output = ()>,
-    {
-        let client = self.client.clone();
+        mut shutdown: Pin<&mut impl Future<Output = ()>>,
+    ) -> Option<Result<Consumption, Error>> {
+        let client = self.consumer.client.clone();
         let open = v1::OpenConsumer {
-            subscription: Some(self.subscription.clone()),
-            consumer: self.options.name.clone(),
-            key_window: self.options.key_window,
+            subscription: Some(self.consumer.subscription.clone()),
+            consumer: self.consumer.options.name.clone(),
+            key_window: self.window.terms.key_window,
             pull: true,
-            upcast: self.upcast,
+            upcast: self.consumer.upcast,
             ..v1::OpenConsumer::default()
         };
-        let mut opening = pin!(async move {
-            tokio::time::sleep(wait).await;
+        let mut opening = Box::pin(async move {
+            sleep(wait).await;
             client.consume(open).await
         });
-        loop {
+        while !self.is_stopped {
             tokio::select! {
                 biased;
-                () = shutdown.as_mut() => return None,
+                () = shutdown.as_mut() => break,
                 opened = opening.as_mut() => return Some(opened),
-                Some(done) = self.running.next(), if !self.running.is_empty() => self.record_result(done),
+                _ = self.wait_for_change(false) => {}
             }
+            self.advance();
         }
+        None
     }
 
-    fn handle_opened(&mut self, opened: &v1::ConsumerOpened) {
-        let definition = opened.subscription.as_ref().and_then(|one| one.definition.as_ref());
-        let ack_timeout_ms = definition.map_or(0, |definition| definition.ack_timeout_ms);
-        self.pace.set_ack_timeout(Duration::from_millis(ack_timeout_ms));
-        (self.observe)(Progress::Opened(Box::new(opened.clone())));
-    }
-
-    /// Handles the messages of a call and sends results until the call ends.
-    async fn run_call<S>(&mut self, call: &mut Consumption, mut shutdown: Pin<&mut S>) -> End
-    where
-        S: Future<Output = ()>,
-    {
-        loop {
-            let more = self.start_handlers();
-            self.send_results(call);
-            if self.is_finished() {
-                return End::Finished;
+    /// Returns when the window has left the call, or the consumer is stopped.
+    async fn run_call(
+        &mut self,
+        call: Consumption,
+        mut shutdown: Pin<&mut impl Future<Output = ()>>,
+    ) -> Result<(), Error> {
+        let key_window = self.window.terms.key_window;
+        self.window.connect(call.opened(), Instant::now());
+        if self.window.terms.key_window != key_window {
+            self.window.hand_back();
+        }
+        (self.consumer.observe)(Progress::Opened(Box::new(call.opened().clone())));
+        self.call = Some(call);
+        while !self.is_stopped {
+            let has_sent = self.advance();
+            if self.window.has_left() {
+                break;
             }
-            self.request_events(call);
             tokio::select! {
                 biased;
-                () = shutdown.as_mut() => return End::Finished,
-                message = call.next() => {
-                    let mut next = Some(message);
-                    while let Some(message) = next {
-                        match message {
-                            Ok(Some(consumed)) => self.handle_message(consumed),
-                            Ok(None) => unreachable!("a call that was not finished ends with an error"),
-                            Err(error) => return End::Broken(error),
-                        }
-                        next = call.next().now_or_never();
-                    }
+                () = shutdown.as_mut() => self.is_stopped = true,
+                changed = self.wait_for_change(has_sent) => changed?,
+            }
+        }
+        Ok(())
+    }
+
+    /// Cancels and starts handlers, and sends requests. Returns whether it has sent one.
+    fn advance(&mut self) -> bool {
+        let starts = self.window.advance(Instant::now());
+        for (delivery, reason) in self.window.hung.drain(..) {
+            if let Some(cancellation) = self.cancellations.remove(key_of(&delivery)) {
+                cancellation.abort();
+            }
+            (self.consumer.observe)(Progress::Hung { delivery: Box::new(delivery), reason });
+        }
+        for key in starts {
+            let batch = self.window.batch_of(&key).to_vec();
+            let (handler, cancellation) = abortable((self.work)(key.clone(), batch));
+            self.cancellations.insert(key, cancellation);
+            self.running.push(handler);
+        }
+        let Some(call) = &mut self.call else { return false };
+        let has_requests = !self.window.requests.is_empty();
+        for request in self.window.requests.drain(..) {
+            match request {
+                Request::Demand(demand) => call.demand(demand),
+                Request::Settle(settle) => call.settle(settle),
+                Request::End => call.finish(),
+            }
+        }
+        has_requests
+    }
+
+    /// Waits for a message, the end of a handler or a tick. Dropping the future loses none of them.
+    async fn wait_for_change(&mut self, has_sent: bool) -> Result<(), Error> {
+        if has_sent {
+            // Handlers that never wait would keep the connection from sending.
+            tokio::task::yield_now().await;
+        }
+        tokio::select! {
+            biased;
+            message = receive(self.call.as_mut()) => match message {
+                Ok(Some(received)) => self.handle_message(received),
+                end => {
+                    self.call = None;
+                    self.window.disconnect();
+                    end?;
                 }
-                Some(done) = self.running.next(), if !self.running.is_empty() => {
-                    let mut next = Some(done);
-                    while let Some(done) = next {
+            },
+            Some(done) = self.running.next() => {
+                let mut next = Some(done);
+                while let Some(done) = next {
+                    if let Ok(done) = done {
                         self.record_result(done);
-                        next = self.running.next().now_or_never().flatten();
                     }
+                    next = self.running.next().now_or_never().flatten();
                 }
-                () = tokio::task::yield_now(), if more => {}
             }
+            () = sleep(self.window.terms.tick) => {}
         }
+        Ok(())
     }
 
-    /// Whether a handler has stopped the consumer, or a condition in the options for its end is met.
-    fn is_finished(&self) -> bool {
-        self.stopped
-            || self.options.limit.is_some_and(|limit| self.settled >= limit)
-            || self.options.until_caught_up && self.caught_up && self.order.held() == 0
-    }
-
-    /// Starts handlers up to the limit. Returns true if more deliveries are ready and handlers are free.
-    fn start_handlers(&mut self) -> bool {
-        let mut started = 0;
-        let began = Instant::now();
-        while !self.stopped && self.running.len() < self.options.concurrency {
-            if started == BURST_EVENTS_MAX || began.elapsed() > BURST_TIME_MAX {
-                return self.order.is_ready();
-            }
-            let Some((ticket, delivery)) = self.order.take() else { return false };
-            started += 1;
-            let mut slot = self.spare.take().unwrap_or_else(|| Box::pin(None.into()));
-            slot.as_mut().set(Some((self.work)(ticket, delivery)).into());
-            // Many short handlers end immediately. They are not added to `running`.
-            match slot.as_mut().now_or_never() {
-                Some(done) => {
-                    slot.as_mut().set(None.into());
-                    self.spare = Some(slot);
-                    self.record_result(done);
-                }
-                None => self.running.push(slot),
-            }
-        }
-        false
-    }
-
-    /// Records the result of a handler.
-    fn record_result(&mut self, done: Option<Done>) {
-        let (ticket, settlement) = done.expect("a slot with a handler ends with its result");
-        self.pace.record_end();
+    fn record_result(&mut self, (key, settlement): Done) {
+        self.cancellations.remove(&key);
         let Some(settlement) = settlement else {
-            // The event stays unsettled. The server releases it when the call ends.
-            self.stopped = true;
+            self.window.abandon(&key);
+            self.is_stopped = true;
             return;
         };
-        let retry = matches!(settlement, Settlement::Retry { .. });
-        if self.order.finish(ticket, retry) {
-            settlement.add_to(&mut self.results, ticket.id);
-            self.results_count += 1;
-            self.settled += 1;
+        if let Settlement::Retry { reason, after: None } = &settlement {
+            let delivery = Box::new(self.window.batch_of(&key)[0].clone());
+            (self.consumer.observe)(Progress::Failed { delivery, reason: reason.clone() });
         }
+        self.window.finish(&key, settlement, Instant::now());
     }
 
-    fn send_results(&mut self, call: &Consumption) {
-        if self.results_count > 0 {
-            self.results_count = 0;
-            call.settle(std::mem::take(&mut self.results));
-        }
-    }
-
-    /// Requests more events when enough of the window is free. Must be called after the results are sent, so that the
-    /// server has received every retry before it delivers these events.
-    fn request_events(&mut self, call: &Consumption) {
-        let left = self.options.limit.map_or(u64::MAX, |limit| limit.saturating_sub(self.settled));
-        let hold = self.pace.events_to_hold(self.order.held(), Instant::now());
-        let window = hold.min(usize::try_from(left).unwrap_or(usize::MAX));
-        let free = window.saturating_sub(self.order.held() + self.requested);
-        if free > 0 && free >= window / WINDOW_FREE_DIVISOR {
-            self.requested += free;
-            call.demand(demand::Kind::Add(free as u64));
-        }
-    }
-
-    fn handle_message(&mut self, consumed: Consumed) {
-        match consumed {
-            Consumed::Deliveries(deliveries) => {
-                self.backoff = new_backoff(&self.client);
-                self.requested = self.requested.saturating_sub(deliveries.len());
+    fn handle_message(&mut self, received: Received) {
+        let now = Instant::now();
+        let progress = match received {
+            Received::Consumed(Consumed::Deliveries(deliveries)) => {
+                self.backoff = new_backoff(&self.consumer.client);
                 for delivery in deliveries {
-                    self.order.push(delivery);
+                    self.window.receive(delivery, now);
                 }
+                return;
             }
-            Consumed::CaughtUp { next_position } => {
-                self.caught_up = true;
-                (self.observe)(Progress::CaughtUp { next_position });
+            Received::Consumed(Consumed::CaughtUp { next_position }) => {
+                if self.consumer.options.until_caught_up {
+                    self.window.drain();
+                }
+                Progress::CaughtUp { next_position }
             }
-            Consumed::Standby(standby) => (self.observe)(Progress::Standby(standby)),
-        }
-    }
-
-    /// Discards the state of a broken call. The server ignores results for its events.
-    fn discard_call_state(&mut self) {
-        self.order.discard_waiting();
-        self.results = v1::Settle::default();
-        self.results_count = 0;
-        self.requested = 0;
-        self.caught_up = false;
+            Received::Consumed(Consumed::Standby(standby)) => Progress::Standby(standby),
+            Received::Definition(definition) => {
+                self.window.update(&definition, now);
+                Progress::Updated(definition)
+            }
+        };
+        (self.consumer.observe)(progress);
     }
 
     /// Waits for the running handlers, at most for the drain timeout, and sends their results.
-    async fn drain(&mut self, mut call: Option<Consumption>) {
-        let over_at = Instant::now() + self.options.drain_timeout;
-        if let Some(call) = &call {
-            call.demand(demand::Kind::Set(0));
-        }
-        while !self.running.is_empty() {
-            tokio::select! {
-                biased;
-                () = tokio::time::sleep_until(over_at) => break,
-                // Further deliveries are not handled, but they show which events have become invalid.
-                message = next_message(&mut call) => if let Ok(Some(consumed)) = message {
-                    self.handle_message(consumed);
-                } else {
-                    call = None;
-                    self.discard_call_state();
-                },
-                Some(done) = self.running.next() => self.record_result(done),
+    async fn drain(&mut self) {
+        self.window.stop();
+        let drain_timeout = self.consumer.options.drain_timeout;
+        let handlers = async {
+            while !self.running.is_empty() {
+                let has_sent = self.advance();
+                // The handlers also get their time after the call has broken.
+                let _ = self.wait_for_change(has_sent).await;
             }
-            if let Some(call) = &call {
-                self.send_results(call);
-            }
-        }
-        let Some(mut call) = call else { return };
-        self.send_results(&call);
-        if self.running.is_empty() && !self.stopped {
-            call.settle(v1::Settle { rest_is_unhandled: true, ..v1::Settle::default() });
-        }
-        call.finish();
+        };
+        let _ = timeout(drain_timeout, handlers).await;
+        self.running.clear();
+        self.window.leave();
+        self.advance();
+        self.close_call().await;
+    }
+
+    /// Waits until the store has processed the results of a call that the window has left.
+    async fn close_call(&mut self) {
+        let Some(mut call) = self.call.take() else { return };
         let ended = async { while let Ok(Some(_)) = call.next().await {} };
         // Even if the server does not end the call in time, it has received the results.
-        let _ = tokio::time::timeout(self.client.options().attempt_timeout, ended).await;
+        let _ = timeout(self.consumer.client.options().attempt_timeout, ended).await;
     }
 }
 
 /// Returns the next message of a call. Waits forever without a call.
-async fn next_message(call: &mut Option<Consumption>) -> Result<Option<Consumed>, Error> {
+async fn receive(call: Option<&mut Consumption>) -> Result<Option<Received>, Error> {
     match call {
-        Some(call) => call.next().await,
-        None => std::future::pending().await,
+        Some(call) => call.receive().await,
+        None => pending().await,
     }
 }
 

@@ -4,10 +4,8 @@ use std::any::Any;
 use std::fmt::Display;
 use std::time::Duration;
 
+use super::limits::{REASON_BYTES_MAX, REASON_ERRORS_MAX};
 use crate::v1;
-
-/// The maximum length of a reason, in characters. It is stored, and people read it.
-const REASON_CHARS_MAX: usize = 1000;
 
 /// The result of handling an event.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +40,21 @@ impl Settlement {
         Self::Park { reason: reason.into() }
     }
 
+    /// Writes an error and its sources as a reason. A long message does not displace its causes.
+    pub fn explain(error: &(dyn std::error::Error + 'static)) -> String {
+        const SEPARATOR: &str = "; caused by ";
+        let chain = std::iter::successors(Some(error), |&error| error.source());
+        let mut parts: Vec<_> = chain.take(REASON_ERRORS_MAX).map(ToString::to_string).collect();
+        let room = REASON_BYTES_MAX - SEPARATOR.len() * (parts.len() - 1);
+        if parts.iter().map(String::len).sum::<usize>() > room {
+            let share = room / parts.len();
+            for part in &mut parts {
+                part.truncate(part.floor_char_boundary(share));
+            }
+        }
+        parts.join(SEPARATOR)
+    }
+
     /// Creates a retry for a handler that panicked.
     pub(super) fn of_panic(panic: &(dyn Any + Send)) -> Self {
         let text = panic
@@ -70,9 +83,7 @@ impl Settlement {
 }
 
 fn shortened(mut reason: String) -> String {
-    if let Some((end, _)) = reason.char_indices().nth(REASON_CHARS_MAX) {
-        reason.truncate(end);
-    }
+    reason.truncate(reason.floor_char_boundary(REASON_BYTES_MAX));
     reason
 }
 
@@ -119,8 +130,8 @@ mod tests {
     #[test]
     fn long_reason_is_cut_at_character_boundary() {
         let mut message = v1::Settle::default();
-        Settlement::park("ü".repeat(REASON_CHARS_MAX + 1)).add_to(&mut message, 7);
-        assert_eq!(message.park[0].reason.chars().count(), REASON_CHARS_MAX);
+        Settlement::park("€".repeat(REASON_BYTES_MAX)).add_to(&mut message, 7);
+        assert_eq!(message.park[0].reason.chars().count(), REASON_BYTES_MAX / 3);
         assert_eq!(message.park[0].id, 7);
     }
 }

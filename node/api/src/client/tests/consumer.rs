@@ -11,7 +11,9 @@ use crate::testing::{Broker, Outcome};
 use crate::v1::demand;
 
 async fn broker() -> Broker {
-    Broker::start(v1::SubscriptionDefinition::default()).await
+    let mut definition = v1::SubscriptionDefinition::default();
+    definition.fill_defaults();
+    Broker::start(definition).await
 }
 
 /// Adds `count` events whose keys alternate.

@@ -47,6 +47,17 @@ impl Subscriptions for CaseServer {
     }
 }
 
+/// Fails for a field that this runner would ignore.
+fn check_fields(value: &Value) {
+    const KNOWN: &str = "name stream start outcome requests answers header fromPosition fromVersion deletedSince \
+        leftOut removed events eventId streamId version position epochUs overtaken doubt caughtUp";
+    for (field, inner) in value.as_object().into_iter().flatten() {
+        assert!(KNOWN.split(' ').any(|it| it == field), "unknown field {field}");
+        check_fields(inner);
+    }
+    value.as_array().into_iter().flatten().for_each(check_fields);
+}
+
 fn message(answer: &Value) -> Message {
     let number = |value: &Value| value.as_u64().unwrap_or(0);
     if let Some(header) = answer.get("header") {
@@ -83,7 +94,8 @@ async fn outcome(client: &Client, case: &Value) -> String {
     let kind = match case["start"].as_str() {
         Some("end") => read_from::Kind::End(true),
         Some("time") => read_from::Kind::TimeUs(9_000),
-        _ => read_from::Kind::Start(true),
+        Some("start") => read_from::Kind::Start(true),
+        unknown => panic!("unknown start {unknown:?}"),
     };
     let mut following = client.follow(v1::FollowRequest {
         selector: stream
@@ -115,6 +127,7 @@ async fn follower_passes_the_shared_cases() {
     let file: Value =
         serde_json::from_str(include_str!("../../../../clients/follow-cases.json")).unwrap();
     for case in file["cases"].as_array().unwrap() {
+        check_fields(case);
         let (listener, requests) =
             (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::default());
         let client = Client::new(options([listener.local_addr().unwrap()])).unwrap();

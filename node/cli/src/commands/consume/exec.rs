@@ -6,8 +6,9 @@ use std::process::{ExitStatus, Stdio};
 
 use reckon_api::client::Settlement;
 use reckon_api::v1;
+use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncWriteExt as _;
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 
 use crate::event_json::Printed;
 use crate::process::TRACE_VARIABLE;
@@ -69,7 +70,8 @@ impl Exec {
             "" => command.env_remove(TRACE_VARIABLE),
             context => command.env(TRACE_VARIABLE, context),
         };
-        let mut child = command.spawn()?;
+        let mut group = ProcessGroup(command.spawn()?);
+        let child = &mut group.0;
         let mut line = serde_json::to_vec(&Printed::from(event)).map_err(io::Error::from)?;
         line.push(b'\n');
         if let Some(mut stdin) = child.stdin.take() {
@@ -88,6 +90,18 @@ impl Exec {
             Some(EXIT_RETRY) => Settlement::retry("the command asked for a retry"),
             Some(code) => Settlement::retry(format!("the command ended with exit code {code}")),
             None => Settlement::retry(format!("the command was killed: {status}")),
+        }
+    }
+}
+
+/// A command with its own children. If it is dropped while the command runs, all are killed.
+struct ProcessGroup(Child);
+
+impl Drop for ProcessGroup {
+    fn drop(&mut self) {
+        // A child has an id only until it is reaped, so the id cannot belong to another process.
+        if let Some(leader) = self.0.id().and_then(|id| Pid::from_raw(id.try_into().ok()?)) {
+            let _ = kill_process_group(leader, Signal::KILL);
         }
     }
 }

@@ -15,7 +15,7 @@ use crate::arguments::time::duration;
 use crate::failure::Failure;
 use crate::output::events::{Shown, print};
 use crate::output::failures::Failures;
-use crate::output::{Output, print_status_line, print_wait};
+use crate::output::{Output, print_notice, print_status_line, print_wait};
 use crate::process::{consumer_name, termination_signal};
 
 /// Consume a subscription: print its events, or run a command for each, and acknowledge them.
@@ -30,6 +30,7 @@ The exit code of the command decides what happens to the event:
   75                  the event is retried
   a code of --park-on the event is parked
   any other           the event is retried, with the code as the reason
+A command that outlasts the ack timeout by --extend-for is killed, and its event is retried.
 Each failure is reported on standard error.
 
 Examples:
@@ -57,6 +58,9 @@ pub struct Consume {
     /// Convert events to the current schema version of their type.
     #[arg(long)]
     upcast: bool,
+    /// How long a command may run beyond the subscription's ack timeout.
+    #[arg(long, value_name = "TIME", default_value = "10m", value_parser = duration, requires = "exec")]
+    extend_for: Duration,
     /// How long to wait for running commands at the end.
     #[arg(long, value_name = "TIME", default_value = "25s", value_parser = duration)]
     drain_timeout: Duration,
@@ -81,6 +85,7 @@ impl Consume {
             .consumer(self.subscription.as_str())
             .options(options)
             .upcast(self.upcast)
+            .extend_for(self.extend_for)
             .observe(move |progress| match progress {
                 Progress::Opened(opened) => {
                     give_up = None;
@@ -94,6 +99,10 @@ impl Consume {
                     Some(give_up) => drop(give_up.send(error)),
                     None => print_wait(&error),
                 },
+                Progress::Hung { delivery, reason } => {
+                    let retry = Settlement::retry(format!("{reason} (see --extend-for)"));
+                    print_notice(&describe_failure(&delivery, &retry).unwrap_or(reason));
+                }
                 _ => {}
             });
         let exec = Exec::new(self.exec, self.park_on, &self.subscription);

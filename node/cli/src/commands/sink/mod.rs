@@ -115,7 +115,7 @@ impl Sink {
                 0 => TIMEOUT_DEFAULT,
                 timeout_ms => Duration::from_millis(timeout_ms),
             },
-            url: sink.url,
+            url: sink.url.clone(),
             store,
         };
         // The other parts of the URL often contain a secret.
@@ -135,7 +135,9 @@ impl Sink {
                 ..ConsumerOptions::default()
             })
             .upcast(self.upcast)
-            .observe(log_progress);
+            // Each request has its own timeout, and would continue after its handler is dropped.
+            .extend_for(Duration::MAX)
+            .observe(move |progress| log_progress(progress, &sink));
         let batches = Batches::new(Arc::clone(&requests), batch_max, concurrency);
         let mut gone = None;
         let until_end = async {
@@ -170,13 +172,18 @@ impl Sink {
     }
 }
 
-fn log_progress(progress: Progress) {
+fn log_progress(progress: Progress, sink: &v1::Sink) {
     match progress {
         Progress::Opened(opened) => tracing::info!(standby = opened.standby, "consuming"),
         Progress::Standby(standby) => {
             tracing::info!(standby, "the consumer's standby state has changed");
         }
         Progress::Interrupted(error) => tracing::warn!(%error, "waiting for the store"),
+        Progress::Updated(definition) if definition.sink.as_ref() != Some(sink) => {
+            tracing::warn!(
+                "the sink in the definition has changed: restart this program to use it"
+            );
+        }
         _ => {}
     }
 }

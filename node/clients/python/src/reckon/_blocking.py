@@ -4,9 +4,9 @@ import inspect
 import sys
 import threading
 import time
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import asynccontextmanager, contextmanager
+from collections.abc import Awaitable, Callable, Coroutine, Iterator
+from concurrent.futures import Future
+from contextlib import contextmanager
 from functools import wraps
 from queue import Empty, SimpleQueue
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
@@ -22,7 +22,7 @@ from ._core.encoding import Encoder
 from ._core.errors import UnavailableError
 from ._core.events import Event
 from ._core.operations import Operations
-from ._core.transport import Call, Headers, Mailbox, Spawn, T, find_method
+from ._core.transport import Call, Headers, Mailbox, T, find_method
 from ._core.url import parse_url
 
 P = ParamSpec("P")
@@ -172,11 +172,6 @@ class _Transport(Channels[grpc.Channel]):
         if isinstance(result, Awaitable):
             raise NotAwaitedError("the blocking client cannot run an async function; use reckon.aio.connect")
         return result.result() if isinstance(result, Future) else result
-
-    @asynccontextmanager
-    async def open_workers(self, count: int) -> AsyncIterator[Spawn]:
-        with ThreadPoolExecutor(count, "reckon-handler") as threads:
-            yield lambda coroutine: threads.submit(_run, coroutine)
 
     def start_background(self, coroutine: Coroutine[Any, Any, None]) -> object:
         thread = threading.Thread(target=_run, args=[coroutine], name="reckon-background", daemon=True)

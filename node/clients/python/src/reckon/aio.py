@@ -18,7 +18,7 @@ from ._core.cursors import Events
 from ._core.encoding import Encoder
 from ._core.errors import UnavailableError
 from ._core.operations import Operations
-from ._core.transport import Call, Headers, Mailbox, Spawn, T, find_method, is_task_cancelled
+from ._core.transport import Call, Headers, Mailbox, T, find_method, is_task_cancelled
 from ._core.url import parse_url
 
 __all__ = ["Changes", "Client", "Events", "connect"]
@@ -78,11 +78,6 @@ class _Transport(Channels[grpc.aio.Channel]):
         if isinstance(result, Future):
             result = asyncio.wrap_future(result)
         return await result if isinstance(result, Awaitable) else result
-
-    @asynccontextmanager
-    async def open_workers(self, count: int) -> AsyncIterator[Spawn]:
-        async with asyncio.TaskGroup() as tasks:
-            yield tasks.create_task
 
     def start_background(self, coroutine: Coroutine[Any, Any, None]) -> object:
         return asyncio.create_task(coroutine)

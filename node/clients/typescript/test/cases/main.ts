@@ -92,14 +92,16 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
     });
     return events.map(({ version, reason }) => `${version} ${reason}`);
   };
-  const hanging = async () => {
-    while ((await parked()).length === 0) await setTimeout(20);
-  };
+  const hanging = () => new Promise(() => undefined);
+  const tuning = () =>
+    store.updateSubscription(name, parseSettings(["ackTimeoutMs=60000"])).then(() => setTimeout(2500));
   const consume = async (handler: string, extendForMs?: string, inBatches = false) => {
-    const act = find<() => unknown>({ ...HANDLERS, hanging }, handler);
+    const act = find<() => unknown>({ ...HANDLERS, hanging, tuning }, handler);
     const handled: string[] = [];
     const handle: BatchHandler = async (events, deliveries) => {
-      const applies = events.some(({ version }, index) => version === 1n && deliveries[index]?.attempt === 1);
+      const applies = events.some(
+        ({ version }, index) => version === 1n && (deliveries[index]?.attempt === 1 || act === hanging),
+      );
       return (applies && (await act())) || handled.push(events.map(({ version }) => version).join("+"));
     };
     const options = { upcast: true, untilCaughtUp: true, extendForMs: extendForMs ? Number(extendForMs) : undefined };
@@ -201,6 +203,6 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
     replay: (none) => store.replayParked(name, { positions: none ? [] : undefined }),
     parked,
     consume: (handler, extendForMs) => consume(handler, extendForMs),
-    batches: (handler) => consume(handler, undefined, true),
+    batches: (handler, extendForMs) => consume(handler, extendForMs, true),
   };
 }

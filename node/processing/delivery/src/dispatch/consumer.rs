@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
+use super::Key;
+
 /// Identifies a consumer. Ids ascend in the order in which consumers connect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ConsumerId(pub u64);
@@ -48,8 +50,9 @@ pub(super) struct Consumer {
     pub ready: BTreeSet<u64>,
     /// It has declared that none of its pending events reaches a handler.
     pub handles_no_more: bool,
-    /// Its deliveries that have timed out, less its late settlements. So many of its handlers may hang.
-    pub overdue: u64,
+    /// The keys whose handlers may hang, each with the id of the delivery that has timed out. Any result for that
+    /// delivery, or for a later one of the key, removes the key.
+    pub overdue: BTreeMap<Key, u64>,
     pub last_id: u64,
     /// Only in a group: how long its last settlements took, the newest first.
     pub settlement_ms: VecDeque<u64>,
@@ -65,7 +68,7 @@ impl Consumer {
             in_flight: BTreeMap::new(),
             ready: BTreeSet::new(),
             handles_no_more: false,
-            overdue: 0,
+            overdue: BTreeMap::new(),
             last_id: 0,
             settlement_ms: VecDeque::new(),
         }

@@ -110,10 +110,42 @@ fn extension_restarts_the_timeout_of_its_key() {
         dispatch.extend(ConsumerId(1), 3, TIMEOUT_MS + 70);
         assert_eq!(dispatch.counters().processed_at_ms, Some(60));
         dispatch.settle(ConsumerId(1), 3, Settlement::Ack, 180);
-        for (late_id, processed_at_ms) in [(1, 180), (2, 190)] {
+        for (late_id, processed_at_ms) in [(2, 180), (1, 190)] {
             dispatch.settle(ConsumerId(1), late_id, Settlement::Ack, 190);
             dispatch.extend(ConsumerId(1), 4, 190);
             assert_eq!(dispatch.counters().processed_at_ms, Some(processed_at_ms));
         }
     }
+}
+
+#[test]
+fn unanswered_timeout_does_not_hide_later_progress() {
+    let mut dispatch = dispatch(None, 1);
+    deliver(&mut dispatch, "a", 0);
+    assert_eq!(deliver(&mut dispatch, "a", TIMEOUT_MS), "0>1 1>1");
+    dispatch.settle(ConsumerId(1), 2, Settlement::Ack, 110);
+    dispatch.extend(ConsumerId(1), 3, 120);
+    assert_eq!(dispatch.counters().processed_at_ms, Some(120));
+}
+
+#[test]
+fn slow_handler_after_parked_event_is_progress() {
+    let mut dispatch = dispatch(None, 1);
+    dispatch.set_settings(Settings { max_retries: 0, ..dispatch.settings().clone() });
+    deliver(&mut dispatch, "a", 0);
+    assert_eq!(deliver(&mut dispatch, "b", TIMEOUT_MS), "1>1");
+    dispatch.extend(ConsumerId(1), 2, 120);
+    assert_eq!(dispatch.counters().processed_at_ms, Some(120));
+}
+
+#[test]
+fn lowered_timeout_begins_with_the_next_extension() {
+    let mut dispatch = dispatch(None, 1);
+    deliver(&mut dispatch, "ab", 0);
+    dispatch.extend(ConsumerId(1), 1, 60);
+    dispatch.set_settings(Settings { ack_timeout_ms: 10, ..dispatch.settings().clone() });
+    dispatch.extend(ConsumerId(1), 2, 70);
+    assert_eq!(deliver(&mut dispatch, "", TIMEOUT_MS), "1>1");
+    dispatch.settle(ConsumerId(1), 3, Settlement::Ack, TIMEOUT_MS);
+    assert_eq!(deliver(&mut dispatch, "", TIMEOUT_MS + 60), "0>1");
 }

@@ -82,7 +82,7 @@ impl<E: Clone> Dispatch<E> {
         lane.bound = Some(to);
         lane.sent_epoch = lane.epoch;
         if lane.sent == 1 {
-            lane.since = now_ms;
+            lane.restart_timeout(now_ms);
             if !lane.leased {
                 lane.leased = true;
                 let check_at = now_ms.saturating_add(self.settings.ack_timeout_ms);

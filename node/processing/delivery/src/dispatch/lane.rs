@@ -24,6 +24,8 @@ pub(super) struct Lane {
     pub waiting: Option<u64>,
     /// When the first event in flight was delivered, or the event before it was finished. The ack timeout starts here.
     pub since: u64,
+    /// The highest ack timeout that an update has replaced since then. The consumer may rely on it.
+    pub granted_ms: u64,
     /// Whether `Dispatch::leases` has an entry for the lane.
     pub leased: bool,
     /// The position that is in a set of ready events, and the consumer that owns the set; `None`: the set of unbound
@@ -42,6 +44,7 @@ impl Lane {
             not_before: Vec::new(),
             waiting: None,
             since: 0,
+            granted_ms: 0,
             leased: false,
             ready: None,
         }
@@ -52,6 +55,11 @@ impl Lane {
     /// those that it may keep.
     pub const fn takes_more(&self) -> bool {
         self.sent == 0 || self.sent_epoch == self.epoch
+    }
+
+    pub const fn restart_timeout(&mut self, now_ms: u64) {
+        self.since = now_ms;
+        self.granted_ms = 0;
     }
 
     /// The next event to be sent.

@@ -132,7 +132,7 @@ pub struct Dispatch<E> {
     dropping: bool,
     replayed: BTreeSet<u64>,
     counters: Counters,
-    /// No consumer has processed an event since the last retry or timeout.
+    /// No event was processed or parked since the last retry or timeout.
     has_failed_last: bool,
     /// The number of events that were finished since the last report.
     finished: u64,
@@ -175,8 +175,12 @@ impl<E: Clone> Dispatch<E> {
         &self.settings
     }
 
-    /// Changes the settings. Consumers that go on standby keep their pending events.
+    /// Changes the settings. Consumers that go on standby keep their pending events. No running ack timeout becomes
+    /// shorter.
     pub fn set_settings(&mut self, settings: Settings) {
+        for lane in self.lanes.values_mut() {
+            lane.granted_ms = lane.granted_ms.max(self.settings.ack_timeout_ms);
+        }
         self.settings = settings;
         self.choose_served();
     }

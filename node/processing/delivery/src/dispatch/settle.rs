@@ -36,9 +36,15 @@ impl<E: Clone> Dispatch<E> {
             self.counters.late += 1;
             self.consumers
                 .entry(consumer)
-                .and_modify(|it| it.overdue = it.overdue.saturating_sub(1));
+                .and_modify(|it| it.overdue.retain(|_, overdue| *overdue != id));
             return false;
         };
+        if let Some(consumer) = self.consumers.get_mut(&consumer)
+            && !consumer.overdue.is_empty()
+            && let Some(entry) = self.entries.get(&position)
+        {
+            consumer.overdue.remove(&entry.key);
+        }
         if self.settings.group.is_some()
             && let Some((consumer, entry)) =
                 self.consumers.get_mut(&consumer).zip(self.entries.get(&position))
@@ -75,9 +81,10 @@ impl<E: Clone> Dispatch<E> {
             && let Some(entry) = self.entries.get_mut(position)
             && let Some(lane) = self.lanes.get_mut(&entry.key)
         {
-            (entry.leased_ms, lane.since) = (now_ms, now_ms);
+            entry.leased_ms = now_ms;
+            lane.restart_timeout(now_ms);
             // A slow handler is no stall, unless it keeps failing. Events behind a hanging one are extended too.
-            if !self.has_failed_last && consumer.overdue == 0 {
+            if !self.has_failed_last && !consumer.overdue.contains_key(&entry.key) {
                 self.counters.processed_at_ms = Some(now_ms);
             }
         }
@@ -118,7 +125,7 @@ impl<E: Clone> Dispatch<E> {
         if let Some(entry) = self.finish(position)
             && let Some(lane) = self.lanes.get_mut(&entry.key)
         {
-            lane.since = now_ms;
+            lane.restart_timeout(now_ms);
         }
     }
 
@@ -145,6 +152,7 @@ impl<E: Clone> Dispatch<E> {
         }
         self.revoke_from(&key, position);
         if failures > self.settings.max_retries {
+            self.has_failed_last = false;
             self.park(position, reason, now_ms);
             return;
         }
@@ -204,7 +212,7 @@ impl<E: Clone> Dispatch<E> {
         if self.settings.hold_key {
             self.park_rest_of_key(&key);
         } else if let Some(lane) = self.lanes.get_mut(&key) {
-            lane.since = now_ms;
+            lane.restart_timeout(now_ms);
         }
     }
 

@@ -30,7 +30,8 @@ impl<E: Clone> Dispatch<E> {
             let Some(&position) = lane.queue.front() else { continue };
             let alone = self.settings.group.and_then(|_| self.entries.get(&position));
             let since = alone.map_or(lane.since, |entry| entry.leased_ms);
-            let due = since.saturating_add(self.settings.ack_timeout_ms);
+            let timeout_ms = self.settings.ack_timeout_ms.max(lane.granted_ms);
+            let due = since.saturating_add(timeout_ms);
             // In a group, the next event may be due too.
             if due > now_ms || alone.is_some() {
                 lane.leased = true;
@@ -40,10 +41,13 @@ impl<E: Clone> Dispatch<E> {
                 continue;
             }
             self.counters.timed_out += 1;
-            if let Some(consumer) = lane.bound.and_then(|id| self.consumers.get_mut(&id)) {
-                consumer.overdue += 1;
+            if let Some((holder, id)) = self.entries.get(&position).and_then(|entry| entry.flight)
+                && let Some(consumer) = self.consumers.get_mut(&holder)
+                && consumer.overdue.len() < self.settings.max_in_flight
+            {
+                consumer.overdue.insert(key, id);
             }
-            let reason = format!("not settled within {} ms", self.settings.ack_timeout_ms);
+            let reason = format!("not settled within {timeout_ms} ms");
             self.retry_or_park(position, reason, None, now_ms);
         }
     }

@@ -130,6 +130,9 @@ impl Emitter {
             self.definition = Arc::new(definition);
             self.revision = state.revision;
             self.dispatch.set_settings((&self.definition.message).into());
+            for id in self.channels.keys() {
+                self.send(*id, Sent::Definition(Box::new(self.definition.message.clone())));
+            }
             self.send_roles();
         }
         if state.generation == self.generation {

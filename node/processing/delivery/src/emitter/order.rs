@@ -65,6 +65,8 @@ pub enum Sent {
     Role {
         standby: bool,
     },
+    /// The definition after an update.
+    Definition(Box<v1::SubscriptionDefinition>),
     /// The last message.
     End(Interrupted),
 }

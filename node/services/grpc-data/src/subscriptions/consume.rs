@@ -162,9 +162,15 @@ impl SubscriptionsService {
                 tokio::task::yield_now().await;
                 continue;
             };
+            // The emitter reports only the updates after the attachment.
+            let found = find(&leading.member.reader(), open.subscription.as_ref()).unwrap_or(found);
             let subscription = Some(wire::subscription(&found.state, Vec::new())?);
-            let opened =
-                v1::ConsumerOpened { subscription, standby: attached.standby, can_extend: true };
+            let opened = v1::ConsumerOpened {
+                subscription,
+                standby: attached.standby,
+                can_extend: true,
+                reports_updates: true,
+            };
             return Ok((emitter, attached, opened));
         }
     }
@@ -241,6 +247,11 @@ fn response(sent: Sent) -> Answer {
             ToConsumer::CaughtUp(v1::CaughtUp { next_position, filter_failures: None })
         }
         Sent::Role { standby } => ToConsumer::Role(v1::ConsumerRole { standby }),
+        Sent::Definition(definition) => {
+            // Earlier clients ignore empty deliveries.
+            let message = Some(ToConsumer::Deliveries(v1::Deliveries::default()));
+            return Ok(v1::ConsumeResponse { message, definition: Some(*definition) });
+        }
         Sent::End(why) => return Err(why.into_status()),
     }))
 }
@@ -399,5 +410,5 @@ fn leader_status(status: &Status) -> Status {
 }
 
 fn wrap(message: ToConsumer) -> v1::ConsumeResponse {
-    v1::ConsumeResponse { message: Some(message) }
+    v1::ConsumeResponse { message: Some(message), definition: None }
 }

@@ -147,7 +147,7 @@ async fn next_answer(
         }
         answer = call.answers.next() => answer?,
     };
-    if let Ok(v1::ConsumeResponse { message: Some(ToConsumer::Deliveries(sent)) }) = &answer {
+    if let Ok(v1::ConsumeResponse { message: Some(ToConsumer::Deliveries(sent)), .. }) = &answer {
         call.lease.record_deliveries(&sent.deliveries);
     }
     Some((answer, Some(call)))
@@ -178,7 +178,7 @@ mod tests {
         for id in [1, 2] {
             let deliveries = vec![v1::Delivery { id, ..Default::default() }];
             let message = Some(ToConsumer::Deliveries(v1::Deliveries { deliveries }));
-            emitter.unbounded_send(Ok(v1::ConsumeResponse { message })).unwrap();
+            emitter.unbounded_send(Ok(v1::ConsumeResponse { message, definition: None })).unwrap();
         }
         answers.next().await.unwrap().unwrap();
         end.send(reason.plain("lapsed")).unwrap();

@@ -1,22 +1,22 @@
 """A consumer of a subscription."""
 
 import inspect
-import threading
 from asyncio import CancelledError
 from collections.abc import Callable
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from reckon.v1 import subscriptions_pb2
-from reckon.v1.subscriptions_pb2 import ConsumeRequest, ConsumeResponse, OpenConsumer
+from reckon.v1.subscriptions_pb2 import ConsumeRequest, OpenConsumer
 
 from . import limits
-from .calls import Caller, is_set, require_message
-from .errors import ReckonError, UnavailableError, timed_out
+from .calls import Caller, is_set
+from .consumption import Consumption
+from .errors import ReckonError
 from .events import Delivery, report_upcast
 from .failures import Failure, Park, Retry, encode_failure
 from .log import log
-from .transport import Call, Mailbox, Stop, is_task_cancelled
+from .transport import Mailbox, Stop, is_task_cancelled
 from .window import Handling, Window, choose_key_window
 
 
@@ -36,7 +36,15 @@ class Consumer:
     stop: Stop | None
     failures: int = 0
     prefetch_pause: int = 0
-    ack_timeout_ms: int = 0
+    is_stand_in: bool = False
+    hung_position: int | None = None
+    """The only event whose errors use up retries in a stand-in."""
+    _stand_in: "_StandIn | None" = None
+
+    @property
+    def runs_inline(self) -> bool:
+        """A sole handler stays in the caller's thread, which objects such as an SQLite connection need."""
+        return self.handling.concurrency == 1 and not self.is_stand_in
 
     async def run(self) -> None:
         # The first call gives up after the timeout, so that a wrong address does not look like an idle store.
@@ -52,14 +60,13 @@ class Consumer:
                 raise
             has_begun = True
             definition = first.opened.subscription.definition
-            self.ack_timeout_ms = definition.ack_timeout_ms
-            window = Window(definition, self.handling, first.opened.can_extend, call.send)
+            window = Window(first.opened, self.handling, call.send)
             window.prefetch_pause = self.prefetch_pause
             if (key_window := choose_key_window(definition, self.handling.concurrency)) != self.request.key_window:
                 self.request.key_window = key_window
                 window.hand_back()
             try:
-                await _Consumption(self, call, window).run()
+                await Consumption(self, call, window).run()
                 if not window.needs_new_call:
                     return
             except ReckonError as error:
@@ -68,6 +75,11 @@ class Consumer:
             finally:
                 self.prefetch_pause = window.prefetch_pause
                 call.close()
+                if self._stand_in:
+                    self._stand_in.dismiss()
+            if self._stand_in:
+                await self._stand_in.end.take(None)
+                self._stand_in = None
 
     async def handle(self, batch: list[subscriptions_pb2.Delivery]) -> Failure | None:
         events = [Delivery(it.event, it.attempt, it.replayed) for it in batch]
@@ -86,18 +98,29 @@ class Consumer:
             if not isinstance(error, Park | Retry):
                 name, subject = self.request.subscription.name, "the batch from " if len(batch) > 1 else ""
                 log.exception("the handler of %r failed for %s%r, attempt %d", name, subject, first, first.attempt)
+                if self.is_stand_in and batch[0].event.position != self.hung_position:
+                    raise _StandInError from error
             return encode_failure(batch[0].id, error)
         return None
 
-    def report_late(self, delivery: subscriptions_pb2.Delivery, took_s: float) -> None:
+    def give_up(self, batch: list[subscriptions_pb2.Delivery], reason: str, prefetch_pause: int) -> None:
+        name = self.request.subscription.name
+        event = batch[0].event
+        log.error(
+            "the handler of %r failed for %s@%d: %s; see extend_for", name, event.stream_id, event.version, reason
+        )
+        if self.runs_inline:
+            self._stand_in = _StandIn(self, batch, prefetch_pause)
+
+    def report_late(self, delivery: subscriptions_pb2.Delivery, took_s: float, ack_timeout_ms: int) -> None:
         log.warning(
             "the handler of %r took %d ms for %s@%d and exceeded the ack timeout of %d ms, so the store ignores its "
-            "result; raise extend_for or the subscription's ack_timeout_ms, and do not block the event loop",
+            "result; raise the subscription's ack_timeout_ms, and do not block the event loop",
             self.request.subscription.name,
             took_s * 1000,
             delivery.event.stream_id,
             delivery.event.version,
-            self.ack_timeout_ms,
+            ack_timeout_ms,
         )
 
     async def _complete(self, result: object) -> None:
@@ -109,131 +132,44 @@ class Consumer:
                 await self._complete(inner)
 
 
-class _Consumption:
-    """One call of Consume. It receives in the background, so that the window also advances during a slow handler."""
+class _StandInError(Exception):
+    """The handler has failed outside the caller's thread, which it may need. That must not park events."""
 
-    def __init__(self, consumer: Consumer, call: Call, window: Window) -> None:
-        self._consumer, self._call, self._window = consumer, call, window
-        self._transport = consumer.caller.transport
-        # Protects the window.
-        self._lock = threading.Lock()
-        # None follows the last handler.
-        self._starts: Mailbox[subscriptions_pb2.Delivery | None] = self._transport.open_mailbox()
-        # The end of the call, with its error.
-        self._end: Mailbox[Exception | None] = self._transport.open_mailbox()
-        self._fatal: BaseException | None = None
-        self._is_over = False
 
-    async def run(self) -> None:
-        """Returns after all handlers, when the store has their results."""
-        self._receiver = self._transport.start_background(self._receive())
+class _StandIn:
+    """Consumes in the background while the caller's thread or task stays in a handler that was given up."""
+
+    def __init__(self, consumer: Consumer, hung: list[subscriptions_pb2.Delivery], prefetch_pause: int) -> None:
+        transport = consumer.caller.transport
+        self._user_stop = consumer.stop
+        self._is_dismissed = False
+        self._dismissal: Mailbox[None] = transport.open_mailbox()
+        self.end: Mailbox[None] = transport.open_mailbox()
+        position = hung[0].event.position if len(hung) == 1 else None
+        self._consumer = replace(
+            consumer, stop=self, prefetch_pause=prefetch_pause, is_stand_in=True, hung_position=position
+        )
+        self._background = transport.start_background(self._run())
+
+    def is_set(self) -> bool:
+        return self._is_dismissed or is_set(self._user_stop)
+
+    def dismiss(self) -> None:
+        self._is_dismissed = True
+        self._dismissal.put(None)
+
+    async def _run(self) -> None:
+        name = self._consumer.request.subscription.name
+        delay_s = limits.STAND_IN_DELAY_FIRST_S
         try:
-            await self._run_handlers()
-        except GeneratorExit:
-            raise
-        except BaseException:
-            # Results that are still queued must survive Ctrl-C and the cancellation of a task.
-            with suppress(ReckonError):
-                await self._leave(limits.ATTEMPT_TIMEOUT_FIRST_S)
-            raise
-        else:
-            await self._leave(self._consumer.caller.timeout_s)
+            while True:
+                with suppress(TimeoutError):
+                    return await self._dismissal.take(delay_s)
+                log.warning("a handler of %r blocks the caller of consume, so others run in the background", name)
+                with suppress(_StandInError):
+                    return await self._consumer.run()
+                delay_s = min(2 * delay_s, limits.STAND_IN_DELAY_MAX_S)
+        except ReckonError as error:
+            log.error("the consumer of %r has ended while a handler blocks its caller: %s", name, error)
         finally:
-            self._is_over = True
-
-    async def _run_handlers(self) -> None:
-        async with self._transport.open_workers(self._consumer.handling.concurrency) as spawn:
-            try:
-                while (delivery := await self._starts.take(None)) is not None:
-                    # A sole handler stays in the caller's thread, which objects such as an SQLite connection need.
-                    if self._consumer.handling.concurrency == 1:
-                        await self._handle_from(delivery)
-                    else:
-                        spawn(self._handle_from(delivery))
-            finally:
-                self._window.stop()
-        if self._fatal:
-            raise self._fatal
-
-    async def _handle_from(self, delivery: subscriptions_pb2.Delivery) -> None:
-        """Continues with further deliveries, which saves a change of thread or task for each."""
-        while True:
-            began_s = self._transport.now_s()
-            try:
-                failure = await self._consumer.handle(self._window.batch_of(delivery))
-            except BaseException as error:  # noqa: BLE001 - `run` raises it in the caller's thread or task
-                self._fatal = self._fatal or error
-                with self._lock:
-                    self._window.abandon(delivery)
-                    self._advance()
-                return
-            with self._lock:
-                if self._window.finish(delivery, failure, now_s := self._transport.now_s()):
-                    self._consumer.report_late(delivery, now_s - began_s)
-                if not (kept := self._advance(keep=1)):
-                    return
-            [delivery] = kept
-            if not self._window.has_unsent_acks:
-                await self._transport.let_send()
-
-    async def _receive(self) -> None:
-        end: Exception | None = UnavailableError("the call was cancelled")
-        message = nothing = ConsumeResponse()
-        try:
-            while not self._is_over and not (message is None and self._window.has_left):
-                self._accept(require_message(message))
-                try:
-                    if (message := await self._call.receive(self._window.tick_s)) is not None:
-                        self._consumer.failures = 0
-                except TimeoutError:
-                    message = nothing
-            end = None
-        except Exception as error:  # noqa: BLE001 - `run` raises it after the running handlers
-            end = error
-        finally:
-            self._end.put(end)
-            with self._lock:
-                self._window.stop()
-                self._window.advance(self._transport.now_s())
-                if self._window.is_done:
-                    self._starts.put(None)
-
-    def _accept(self, message: ConsumeResponse) -> None:
-        with self._lock:
-            now_s = self._transport.now_s()
-            for delivery in message.deliveries.deliveries:
-                self._window.receive(delivery, now_s)
-            if self._consumer.until_caught_up and message.HasField("caught_up"):
-                self._window.drain()
-            self._advance()
-
-    def _advance(self, keep: int = 0) -> list[subscriptions_pb2.Delivery]:
-        """Starts handlers, and returns up to `keep` deliveries for the caller to handle. Needs the lock."""
-        if is_set(self._consumer.stop):
-            self._window.stop()
-        starts = self._window.advance(self._transport.now_s())
-        while self._window.overdue:
-            name, event = self._consumer.request.subscription.name, self._window.overdue.pop().event
-            log.warning(
-                "the handler of %r still runs for %s@%d after extend_for, and blocks its key",
-                name,
-                event.stream_id,
-                event.version,
-            )
-        while len(starts) > keep:
-            self._starts.put(starts.pop(keep))
-        if self._window.is_done:
-            self._starts.put(None)
-        return starts
-
-    async def _leave(self, timeout_s: float) -> None:
-        """The store ends the call when it has processed all results."""
-        with self._lock:
-            self._window.leave()
-        try:
-            error = await self._end.take(timeout_s)
-        except TimeoutError:
-            self._call.close(is_silent=True)
-            raise timed_out() from None
-        if error:
-            raise error
+            self.end.put(None)

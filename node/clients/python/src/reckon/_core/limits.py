@@ -48,8 +48,11 @@ REASON_BYTES_MAX = 1024
 REASON_ERRORS_MAX = 8
 # The store shortens a longer delay.
 RETRY_DELAY_MAX_S = 24 * 3600
-# A consumer extends the ack timeout of a running handler for this time.
+# A handler may run for this time beyond the ack timeout.
 EXTEND_DEFAULT_S = 600.0
+# An interrupted handler has this time to return before a stand-in consumes. It doubles after each error there.
+STAND_IN_DELAY_FIRST_S = 1.0
+STAND_IN_DELAY_MAX_S = 30.0
 BATCH_EVENTS_DEFAULT = 100
 # `snapshot_every` keeps this many snapshots of a stream.
 SNAPSHOTS_KEPT = 3

@@ -100,6 +100,8 @@ class SubscriptionOperations:
         request = ResetSubscriptionRequest(subscription=_refer(name), to=_encode_subscription_start(to, selector))
         answer = await self._caller.call(request, ResetSubscriptionResponse)
         _report_lack(name, answer.left_out, to)
+        if answer.has_reader:
+            log.warning("the reset of %s rebuilds nothing: its reader continues at its own checkpoint", name)
         return answer
 
     async def replay_parked(self, name: Text, *, positions: Iterable[int] | None = None) -> int:
@@ -130,7 +132,7 @@ class SubscriptionOperations:
         A return acknowledges the event, `Park` parks it, and another exception is logged and causes a retry. Once the
         consumer has begun, it outlasts any outage. `name` is displayed among the consumers of the subscription.
         With a `concurrency` above 1, that many handlers run in threads or tasks, each for another key.
-        The ack timeout of a running handler is extended for `extend_for` seconds; 0 turns that off.
+        A handler may run for `extend_for` seconds beyond the ack timeout. Then it fails, and its event is retried.
         """
         check_handler(handler)
         check_number("concurrency", concurrency, 1, limits.CONCURRENCY_MAX)

@@ -1,8 +1,7 @@
 """What the core needs from gRPC and from the runtime. A failed attempt raises a `ReckonError`."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Coroutine
-from contextlib import AbstractAsyncContextManager
+from collections.abc import Awaitable, Coroutine
 from dataclasses import dataclass
 from functools import cache
 from typing import Any, Protocol, TypeVar
@@ -16,7 +15,6 @@ from .errors import invalid
 
 T = TypeVar("T")
 Headers = tuple[tuple[str, str], ...]
-Spawn = Callable[[Coroutine[Any, Any, None]], object]
 
 
 class Stop(Protocol):
@@ -57,9 +55,6 @@ class Transport(Protocol):
 
     async def resolve(self, result: T | Awaitable[T]) -> T:
         """Completes the result of a user's function."""
-
-    def open_workers(self, count: int) -> AbstractAsyncContextManager[Spawn]:
-        """Runs coroutines in threads or tasks, and waits for them at the end. An exception cancels tasks."""
 
     def start_background(self, coroutine: Coroutine[Any, Any, None]) -> object:
         """Returns a thread or task, which the caller must keep. It does not delay the end of the program."""

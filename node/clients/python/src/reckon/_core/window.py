@@ -2,11 +2,11 @@
 
 from collections import deque
 from collections.abc import Callable
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from reckon.v1.subscription_pb2 import SubscriptionDefinition
-from reckon.v1.subscriptions_pb2 import ConsumeRequest, Delivery, Demand, Park, Retry, Settle
+from reckon.v1.subscriptions_pb2 import ConsumeRequest, ConsumerOpened, Delivery, Demand, Park, Retry, Settle
 
 from . import limits
 
@@ -25,14 +25,12 @@ class _Lane:
 
     running: list[Delivery]
     began_s: float
-    # When the ack timeout last began, and the longest time that it has run.
+    # When the ack timeout last began, and when the handler counts as hanging.
     renewed_s: float
-    silence_s: float = 0.0
-    is_overdue: bool = False
-    behind: deque[Delivery] = field(default_factory=deque)
-
-    def renew(self, now_s: float) -> None:
-        self.silence_s, self.renewed_s = max(self.silence_s, now_s - self.renewed_s), now_s
+    deadline_s: float
+    behind: deque[Delivery]
+    is_late: bool = False
+    may_be_late: bool = False
 
 
 class Handling(NamedTuple):
@@ -55,22 +53,12 @@ class Window:
     """The unsettled deliveries of one call. It has no clock or lock. Call `advance` after each change."""
 
     def __init__(
-        self,
-        definition: SubscriptionDefinition,
-        handling: Handling,
-        can_extend: bool,
-        send: Callable[[ConsumeRequest | None], None],
+        self, opened: ConsumerOpened, handling: Handling, send: Callable[[ConsumeRequest | None], None]
     ) -> None:
         self._concurrency, self._batch_max, self._extend_for_s = handling
-        self._can_extend, self._send = can_extend, send
-        self._ack_timeout_s = definition.ack_timeout_ms / 1000 or float("inf")
-        self._wait_max_s = min(self._ack_timeout_s / limits.ACK_TIMEOUT_DIVISOR, limits.PREFETCH_WAIT_MAX_S)
-        self.tick_s = min(self._wait_max_s / 2, limits.STOP_POLL_S)
-        """The longest time between two calls of `advance`."""
-        share = definition.max_in_flight // max(definition.pool_size, 1) - self._concurrency
-        # Without retries, a frozen process would let the store park all prefetched events.
-        prefetches = definition.max_retries and self._batch_max == 1
-        self._prefetch_max = max(min(share, limits.PREFETCH_EVENTS_MAX), 0) if prefetches else 0
+        self._opened = opened
+        self._send = send
+        self._define(opened.subscription.definition)
 
         # Deliveries with the time of their arrival. Their ack timeouts may be running.
         self._waiting: deque[tuple[Delivery, float]] = deque()
@@ -78,7 +66,7 @@ class Window:
         self._finished_keys: list[str] = []
         self._revocations: dict[str, _Revocation] = {}
         self._acks: list[int] = []
-        self._acks_due_s = self._extension_due_s = self._waiting_renewed_s = 0.0
+        self._acks_due_s = self._check_due_s = self._waiting_renewed_s = 0.0
         # The unmet demand, and the sum of all demands, which no delivery id exceeds.
         self._demand = self._demand_sum = 0
         self._demanded_s = 0.0
@@ -88,8 +76,8 @@ class Window:
         self._is_draining = self._is_stopping = self._has_abandoned = False
         self.prefetch_pause = 0
         """The number of events to handle without prefetching or batches. The next call continues with it."""
-        self.overdue: list[Delivery] = []
-        """Their handlers have passed the limit of the extension. The caller reports and removes them."""
+        self.hung: list[tuple[Delivery, str]] = []
+        """Their handlers are given up, for this reason. The caller removes them, and must not pass on their results."""
         self.has_left = False
         self.needs_new_call = False
         """Events of this call are delivered again, and only a new call reports again that it has caught up."""
@@ -106,6 +94,17 @@ class Window:
         self._demand = max(self._demand - 1, 0)
         self._waiting.append((delivery, now_s))
 
+    def update(self, definition: SubscriptionDefinition, now_s: float) -> None:
+        """Follows a changed definition. The store does not shorten running ack timeouts."""
+        for lane in self._lanes.values():
+            self._renew(lane, now_s)
+        self._check_due_s = self._waiting_renewed_s = now_s
+        if choose_key_window(definition, self._concurrency) != choose_key_window(self.definition, self._concurrency):
+            self.hand_back()
+        self._define(definition)
+        for lane in self._lanes.values():
+            lane.deadline_s = max(lane.deadline_s, lane.began_s + self._run_max_s)
+
     def batch_of(self, delivery: Delivery) -> list[Delivery]:
         """Returns all deliveries for the handler that starts with this one."""
         return self._lanes[_key_of(delivery)].running
@@ -116,11 +115,10 @@ class Window:
         self._finished_keys.append(key)
         lane = self._lanes[key]
         took_s, renewed_s = now_s - lane.began_s, lane.renewed_s
-        lane.renew(now_s)
-        is_late = lane.silence_s > self._ack_timeout_s
-        may_be_late = lane.silence_s >= self._ack_timeout_s - 2 * self._wait_max_s
+        self._renew(lane, now_s)
+        is_late = lane.is_late
         if len(lane.running) > 1:
-            if may_be_late:
+            if lane.may_be_late:
                 self.hand_back()
             if failure is not None:
                 # The events run again one by one, so that only the failing ones use up retries.
@@ -134,12 +132,14 @@ class Window:
             self._acks += [it.id for it in lane.running]
             if took_s >= limits.ACK_DELAY_S:
                 self._acks_due_s = now_s
-            if not may_be_late:
+            if not lane.may_be_late:
                 return False
         elif isinstance(failure, Retry):
             self._settle(Settle(retry=[failure]))
         else:
             self._settle(Settle(park=[failure]))
+            if self._opened.reports_updates and not self.definition.hold_key and not lane.may_be_late:
+                return False
         self._acks_in_a_row = 0
         self.needs_new_call |= isinstance(failure, Retry)
         if is_late:
@@ -170,6 +170,9 @@ class Window:
 
     def advance(self, now_s: float) -> list[Delivery]:
         """Sends the requests that are due, and returns the deliveries whose handlers must start."""
+        if is_check_due := now_s >= self._check_due_s:
+            self._check_due_s = now_s + self._wait_max_s
+            self._give_up_hanging(now_s)
         waited_s = now_s - self._waiting[0][1] if self._waiting else 0
         if waited_s > self._wait_max_s:
             self.hand_back()
@@ -179,12 +182,9 @@ class Window:
         silence_s = min(waited_s, now_s - self._waiting_renewed_s)
         if (is_ending and not self._lanes) or silence_s > self._ack_timeout_s - self._wait_max_s:
             self.leave()
-        elif (is_ending or len(self._lanes) == self._concurrency) and self._do_all_hang(now_s):
-            # Only then does a consumer on standby take over.
-            self.hand_back()
-            self.leave()
         if not self.has_left:
-            self._extend(now_s)
+            if is_check_due and self._opened.can_extend:
+                self._extend(now_s)
             free_handlers = 0 if is_ending else self._concurrency - len(self._lanes)
             self._request(free_handlers * self._batch_size(), bool(starts), now_s)
         return starts
@@ -196,10 +196,31 @@ class Window:
             self._send(None)
         self._is_stopping = self.has_left = True
 
-    def _do_all_hang(self, now_s: float) -> bool:
-        """Whether the store has taken back the events of all handlers."""
-        renewed_s = now_s - self._ack_timeout_s - self._wait_max_s
-        return all(lane.is_overdue and lane.renewed_s < renewed_s for lane in self._lanes.values())
+    def _define(self, definition: SubscriptionDefinition) -> None:
+        self.definition = definition
+        self._ack_timeout_s = definition.ack_timeout_ms / 1000 or float("inf")
+        self._run_max_s = self._extend_for_s + self._ack_timeout_s
+        self._wait_max_s = min(self._ack_timeout_s / limits.ACK_TIMEOUT_DIVISOR, limits.PREFETCH_WAIT_MAX_S)
+        self.tick_s = min(self._wait_max_s / 2, limits.STOP_POLL_S)
+        """The longest time between two calls of `advance`."""
+        share = definition.max_in_flight // max(definition.pool_size, 1) - self._concurrency
+        # Without retries, a frozen process would let the store park all prefetched events.
+        prefetches = definition.max_retries and self._batch_max == 1
+        self._prefetch_max = max(min(share, limits.PREFETCH_EVENTS_MAX), 0) if prefetches else 0
+
+    def _renew(self, lane: _Lane, now_s: float) -> None:
+        silence_s = now_s - lane.renewed_s
+        lane.is_late |= silence_s > self._ack_timeout_s
+        lane.may_be_late |= silence_s >= self._ack_timeout_s - 2 * self._wait_max_s
+        lane.renewed_s = now_s
+
+    def _give_up_hanging(self, now_s: float) -> None:
+        for key, lane in self._lanes.items():
+            if now_s >= lane.deadline_s and key not in self._finished_keys:
+                first = lane.running[0]
+                reason = f"the handler did not end within {round((lane.deadline_s - lane.began_s) * 1000)} ms"
+                self.finish(first, Retry(id=first.id, reason=reason), now_s)
+                self.hung.append((first, reason))
 
     def _continue_lanes(self, now_s: float) -> list[Delivery]:
         starts = []
@@ -210,7 +231,7 @@ class Window:
                 lane.behind.popleft()
             if lane.behind and not self._is_stopping:
                 starts.append(lane.behind.popleft())
-                self._lanes[key] = _Lane(starts[-1:], now_s, now_s, behind=lane.behind)
+                self._lanes[key] = _Lane(starts[-1:], now_s, now_s, now_s + self._run_max_s, lane.behind)
             else:
                 self._waiting.extend((delivery, now_s) for delivery in lane.behind)
                 del self._lanes[key]
@@ -229,7 +250,7 @@ class Window:
                 if self._is_stopping:
                     return
                 if len(self._lanes) < self._concurrency:
-                    self._lanes[key] = _Lane([delivery], now_s, now_s)
+                    self._lanes[key] = _Lane([delivery], now_s, now_s, now_s + self._run_max_s, deque())
                     starts.append(delivery)
                 elif not starts or not self._join_batch(starts[0], delivery):
                     return
@@ -247,17 +268,11 @@ class Window:
 
     def _extend(self, now_s: float) -> None:
         """Restarts the ack timeouts of slow handlers, and of the events that wait for them."""
-        if not self._can_extend or now_s < self._extension_due_s:
-            return
-        self._extension_due_s = now_s + self._wait_max_s
         extended: list[Delivery] = []
         for lane in self._lanes.values():
-            if self._wait_max_s <= now_s - lane.began_s < self._extend_for_s:
-                lane.renew(now_s)
+            if now_s - lane.began_s >= self._wait_max_s:
+                self._renew(lane, now_s)
                 extended += lane.running
-            elif not lane.is_overdue and now_s - lane.began_s >= self._ack_timeout_s:
-                lane.is_overdue = True
-                self.overdue.append(lane.running[0])
         if extended:
             self._waiting_renewed_s = now_s
             extended += [delivery for delivery, _ in self._waiting]
@@ -294,7 +309,7 @@ class Window:
             self._demand_sum += events
             self._demanded_s = now_s
         elif self._demand > capacity and now_s - self._demanded_s >= self.tick_s:
-            # With unmet demand, the store would repeat the event of a hanging handler until it is parked.
+            # With unmet demand, further events would wait here for a slow handler.
             self._send(ConsumeRequest(demand=Demand(set=capacity)))
             self._demand = capacity
             self._demand_sum += capacity

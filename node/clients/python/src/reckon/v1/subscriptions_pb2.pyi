@@ -290,26 +290,30 @@ class Park(_message.Message):
     def __init__(self, id: _Optional[int] = ..., reason: _Optional[str] = ...) -> None: ...
 
 class ConsumeResponse(_message.Message):
-    __slots__ = ("opened", "deliveries", "caught_up", "role")
+    __slots__ = ("opened", "deliveries", "caught_up", "role", "definition")
     OPENED_FIELD_NUMBER: _ClassVar[int]
     DELIVERIES_FIELD_NUMBER: _ClassVar[int]
     CAUGHT_UP_FIELD_NUMBER: _ClassVar[int]
     ROLE_FIELD_NUMBER: _ClassVar[int]
+    DEFINITION_FIELD_NUMBER: _ClassVar[int]
     opened: ConsumerOpened
     deliveries: Deliveries
     caught_up: _streams_pb2.CaughtUp
     role: ConsumerRole
-    def __init__(self, opened: _Optional[_Union[ConsumerOpened, _Mapping]] = ..., deliveries: _Optional[_Union[Deliveries, _Mapping]] = ..., caught_up: _Optional[_Union[_streams_pb2.CaughtUp, _Mapping]] = ..., role: _Optional[_Union[ConsumerRole, _Mapping]] = ...) -> None: ...
+    definition: _subscription_pb2.SubscriptionDefinition
+    def __init__(self, opened: _Optional[_Union[ConsumerOpened, _Mapping]] = ..., deliveries: _Optional[_Union[Deliveries, _Mapping]] = ..., caught_up: _Optional[_Union[_streams_pb2.CaughtUp, _Mapping]] = ..., role: _Optional[_Union[ConsumerRole, _Mapping]] = ..., definition: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ...) -> None: ...
 
 class ConsumerOpened(_message.Message):
-    __slots__ = ("subscription", "standby", "can_extend")
+    __slots__ = ("subscription", "standby", "can_extend", "reports_updates")
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     STANDBY_FIELD_NUMBER: _ClassVar[int]
     CAN_EXTEND_FIELD_NUMBER: _ClassVar[int]
+    REPORTS_UPDATES_FIELD_NUMBER: _ClassVar[int]
     subscription: Subscription
     standby: bool
     can_extend: bool
-    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., standby: bool = ..., can_extend: bool = ...) -> None: ...
+    reports_updates: bool
+    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., standby: bool = ..., can_extend: bool = ..., reports_updates: bool = ...) -> None: ...
 
 class ConsumerRole(_message.Message):
     __slots__ = ("standby",)

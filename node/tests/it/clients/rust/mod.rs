@@ -1,0 +1,59 @@
+//! The Rust client against `service-cases.json`, which explains the steps.
+//!
+//! This client logs no warnings. A step gives one if the client reports its cause in a field or as `Progress`.
+
+mod handlers;
+mod steps;
+
+use futures::future::join_all;
+use reckon_api::Client;
+use reckon_testkit::Store;
+use serde::Deserialize;
+use steps::Steps;
+
+#[derive(Deserialize)]
+struct Shared {
+    cases: Vec<Case>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Case {
+    name: String,
+    steps: Vec<String>,
+}
+
+#[tokio::test]
+async fn package_passes_the_shared_cases() {
+    let text = include_str!("../../../../clients/service-cases.json");
+    let Shared { mut cases } = serde_json::from_str(text).unwrap();
+    let lines = include_str!("not_run.txt").lines();
+    for name in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
+        let index = cases.iter().position(|case| case.name == name);
+        cases.remove(index.unwrap_or_else(|| panic!("not_run.txt has the unknown case {name:?}")));
+    }
+    let store = Store::start_with_master_key(1, &[]);
+    store.at_newest_level().await;
+    let client = store.connect();
+    // The cases with an ack timeout wait for it together, without the load of the others.
+    let is_timed = |case: &Case| case.steps.iter().any(|step| step.contains("ackTimeoutMs"));
+    for case in cases.iter().filter(|case| !is_timed(case)) {
+        check(&client, case).await;
+    }
+    join_all(cases.iter().filter(|case| is_timed(case)).map(|case| check(&client, case))).await;
+}
+
+async fn check(client: &Client, case: &Case) {
+    let mut steps = Steps::new(client, &case.name.replace(' ', "-"));
+    for step in &case.steps {
+        let (given, expected) = step.split_once('>').unwrap();
+        let actual = Box::pin(steps.run(given)).await;
+        assert!(matches(expected.trim(), &actual), "{}: `{step}` gives `{actual}`", case.name);
+    }
+}
+
+fn matches(pattern: &str, text: &str) -> bool {
+    let Some((literal, rest)) = pattern.split_once('*') else { return pattern == text };
+    let Some(text) = text.strip_prefix(literal) else { return false };
+    (0..=text.len()).filter_map(|start| text.get(start..)).any(|end| matches(rest, end))
+}
