@@ -11236,6 +11236,9 @@ pub struct HealthResponse {
     /// The last state changes, at most 64, the oldest first.
     #[prost(message, repeated, tag = "4")]
     pub notices: ::prost::alloc::vec::Vec<HealthNotice>,
+    /// The store of this node. Empty before version 0.2.5.
+    #[prost(string, tag = "5")]
+    pub cluster_id: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct MemberHealth {
@@ -11342,7 +11345,7 @@ pub struct WatchHealthResponse {
 pub mod watch_health_response {
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Message {
-        /// The first message. Sent again if a slow reader has missed notices.
+        /// The first message. Sent again if a slow reader has missed notices, and to a client library if the members change.
         #[prost(message, tag = "1")]
         Current(super::HealthResponse),
         #[prost(message, tag = "2")]

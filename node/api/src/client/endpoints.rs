@@ -21,6 +21,7 @@ use super::call::breaks_connection;
 use super::channel::NodeChannel;
 use super::credentials::Credentials;
 use super::error::Error;
+use super::fallback::Candidates;
 use super::options::{Options, OptionsError, endpoint_uri};
 use super::token::Token;
 use crate::Reason;
@@ -42,8 +43,10 @@ struct State {
     given: Vec<Slot>,
     /// The leader or a fallback, if a server named it and it is not a configured endpoint.
     leader: Option<Slot>,
-    /// The node ids and client addresses from the last health watch.
-    members: Vec<(u64, String)>,
+    /// The other members, from the last health watch.
+    members: Candidates,
+    /// Identifies the channel of the last fallback.
+    fallback_made: Option<u64>,
     /// The configured endpoints that could not serve their last call.
     failing: HashSet<String>,
     /// The index in `given` of the endpoint for the next call.
@@ -79,6 +82,10 @@ impl State {
 
     fn needs_fallback(&self) -> bool {
         self.leader.is_none() && self.given.iter().all(|slot| self.failing.contains(&slot.address))
+    }
+
+    fn uses_fallback(&self) -> bool {
+        self.leader.as_ref().is_some_and(|slot| Some(slot.made) == self.fallback_made)
     }
 
     fn is_avoided(&self, address: &str) -> bool {
@@ -125,7 +132,8 @@ impl Endpoints {
         let state = State {
             given,
             leader: None,
-            members: Vec::new(),
+            members: Candidates::default(),
+            fallback_made: None,
             failing: HashSet::new(),
             current: 0,
             breakers: Breakers::new(options.rest_first, options.rest_max),
@@ -169,25 +177,25 @@ impl Endpoints {
         state.failing.remove(&target.address);
     }
 
-    /// Records the other members of the watched node. A removed node may know none.
-    pub(super) fn set_members(&self, members: Vec<(u64, String)>) {
+    /// Records the other members of the watched node. A removed node may know none; an old one names no store.
+    pub(super) fn set_members(&self, members: Candidates) {
         let credentials = self.credentials();
         // Calls must not bypass a gateway, or the sidecar that encrypts their token.
         let needs_proxy = credentials.gateway_store.is_some()
             || (credentials.token.is_some() && !credentials.uses_tls());
-        if !needs_proxy && !members.is_empty() {
+        if !needs_proxy && !members.addresses.is_empty() && !members.cluster_id.is_empty() {
             self.state().members = members;
         }
     }
 
     /// Waits until all configured endpoints have failed. Returns the other members, at least one.
-    pub(super) async fn wait_for_fallbacks(&self) -> Vec<(u64, String)> {
+    pub(super) async fn wait_for_fallbacks(&self) -> Candidates {
         loop {
             self.exhausted.notified().await;
             let state = self.state();
             let mut members = state.members.clone();
-            members.retain(|(_, it)| !state.failing.contains(it) && !state.is_avoided(it));
-            if state.needs_fallback() && !members.is_empty() {
+            members.addresses.retain(|it| !state.failing.contains(it) && !state.is_avoided(it));
+            if state.needs_fallback() && !members.addresses.is_empty() {
                 return members;
             }
         }
@@ -199,7 +207,30 @@ impl Endpoints {
         if state.needs_fallback() {
             tracing::info!(address, "no configured endpoint serves; using another member");
             state.made += 1;
+            state.fallback_made = Some(state.made);
             state.leader = Some(Slot { address: address.to_owned(), channel, made: state.made });
+        }
+    }
+
+    /// The configured endpoints, while the client uses a fallback instead.
+    pub(super) fn bypassed(&self) -> Option<Candidates> {
+        let state = self.state();
+        state.uses_fallback().then(|| Candidates {
+            cluster_id: state.members.cluster_id.clone(),
+            addresses: self.channels.configured.clone(),
+        })
+    }
+
+    /// Leaves the fallback for a configured endpoint that serves again.
+    pub(super) fn return_to(&self, address: &str) {
+        let mut state = self.state();
+        if state.uses_fallback()
+            && let Some(index) = state.given.iter().position(|slot| slot.address == address)
+        {
+            state.breakers.record_answer(address);
+            state.failing.remove(address);
+            state.current = index;
+            state.leader = None;
         }
     }
 

@@ -24,7 +24,7 @@ use super::backoff::Backoff;
 use super::call::{breaks_connection, within};
 use super::endpoints::Endpoints;
 use super::error::Error;
-use super::fallback;
+use super::fallback::{self, Candidates};
 use super::options::Options;
 use crate::v1::watch_health_response::Message;
 use crate::v1::{self, HealthState};
@@ -50,7 +50,7 @@ impl Notices {
                 let endpoints = Arc::clone(endpoints);
                 let options = options.clone();
                 let listening = async move {
-                    let searching = fallback::keep_searching(&endpoints, options.attempt_timeout);
+                    let searching = fallback::keep_searching(&endpoints, &options);
                     futures::future::join(watch_repeatedly(&endpoints, &options), searching).await;
                 };
                 tokio::spawn(listening).abort_handle()
@@ -111,7 +111,7 @@ async fn watch(endpoints: &Endpoints, timeout: Duration) -> Error {
                     members.update(message);
                 }
                 endpoints.set_reported_failures(members.failed_addresses());
-                endpoints.set_members(members.addresses());
+                endpoints.set_members(members.to_candidates());
             }
             Ok(None) => return Error::ended(&target.address),
             Err(status) => {
@@ -130,6 +130,7 @@ async fn watch(endpoints: &Endpoints, timeout: Duration) -> Error {
 /// The other members, as the watched node observes them.
 #[derive(Debug, Default)]
 pub(super) struct Members {
+    cluster_id: String,
     known: BTreeMap<u64, v1::MemberHealth>,
 }
 
@@ -137,6 +138,7 @@ impl Members {
     pub(super) fn update(&mut self, message: Message) {
         match message {
             Message::Current(view) => {
+                self.cluster_id = view.cluster_id;
                 let members = view.members.into_iter();
                 self.known = members.map(|member| (member.node_id, member)).collect();
             }
@@ -158,9 +160,9 @@ impl Members {
         lost * 2 <= voters.count()
     }
 
-    /// The node ids with their client addresses.
-    fn addresses(&self) -> Vec<(u64, String)> {
-        self.known.iter().map(|(node_id, it)| (*node_id, it.client_address.clone())).collect()
+    fn to_candidates(&self) -> Candidates {
+        let addresses = self.known.values().map(|it| it.client_address.clone()).collect();
+        Candidates { cluster_id: self.cluster_id.clone(), addresses }
     }
 
     /// Returns the client addresses of the failed members. Empty if the watched node cannot reach a majority of the

@@ -341,6 +341,7 @@ mod tests {
     #[test]
     fn members_are_shown_with_state_and_error() {
         let view = v1::HealthResponse {
+            cluster_id: String::new(),
             node_id: 1,
             members: vec![v1::MemberHealth {
                 node_id: 2,

@@ -279,7 +279,9 @@ type HealthResponse struct {
 	Members  []*MemberHealth `protobuf:"bytes,2,rep,name=members,proto3" json:"members,omitempty"`
 	Settings *HealthSettings `protobuf:"bytes,3,opt,name=settings,proto3" json:"settings,omitempty"`
 	// The last state changes, at most 64, the oldest first.
-	Notices       []*HealthNotice `protobuf:"bytes,4,rep,name=notices,proto3" json:"notices,omitempty"`
+	Notices []*HealthNotice `protobuf:"bytes,4,rep,name=notices,proto3" json:"notices,omitempty"`
+	// The store of this node. Empty before version 0.2.5.
+	ClusterId     string `protobuf:"bytes,5,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -340,6 +342,13 @@ func (x *HealthResponse) GetNotices() []*HealthNotice {
 		return x.Notices
 	}
 	return nil
+}
+
+func (x *HealthResponse) GetClusterId() string {
+	if x != nil {
+		return x.ClusterId
+	}
+	return ""
 }
 
 type MemberHealth struct {
@@ -897,7 +906,7 @@ type isWatchHealthResponse_Message interface {
 }
 
 type WatchHealthResponse_Current struct {
-	// The first message. Sent again if a slow reader has missed notices.
+	// The first message. Sent again if a slow reader has missed notices, and to a client library if the members change.
 	Current *HealthResponse `protobuf:"bytes,1,opt,name=current,proto3,oneof"`
 }
 
@@ -2604,12 +2613,14 @@ var File_reckon_v1_health_proto protoreflect.FileDescriptor
 const file_reckon_v1_health_proto_rawDesc = "" +
 	"\n" +
 	"\x16reckon/v1/health.proto\x12\treckon.v1\x1a\x17reckon/v1/cluster.proto\x1a\x16reckon/v1/memory.proto\x1a\x16reckon/v1/rights.proto\"\x0f\n" +
-	"\rHealthRequest\"\xc6\x01\n" +
+	"\rHealthRequest\"\xe5\x01\n" +
 	"\x0eHealthResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x121\n" +
 	"\amembers\x18\x02 \x03(\v2\x17.reckon.v1.MemberHealthR\amembers\x125\n" +
 	"\bsettings\x18\x03 \x01(\v2\x19.reckon.v1.HealthSettingsR\bsettings\x121\n" +
-	"\anotices\x18\x04 \x03(\v2\x17.reckon.v1.HealthNoticeR\anotices\"\xd7\x02\n" +
+	"\anotices\x18\x04 \x03(\v2\x17.reckon.v1.HealthNoticeR\anotices\x12\x1d\n" +
+	"\n" +
+	"cluster_id\x18\x05 \x01(\tR\tclusterId\"\xd7\x02\n" +
 	"\fMemberHealth\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x12\n" +
 	"\x04name\x18\x02 \x01(\tR\x04name\x12!\n" +

@@ -21,6 +21,7 @@ use crate::health::{self, HealthError};
 use crate::interests::Interests;
 use crate::readers::{ReaderDelays, Readers};
 use crate::recorder::Recorder;
+use crate::removals;
 
 /// Handle to the emitters of a member. Cheap to clone.
 #[derive(Debug, Clone)]
@@ -157,21 +158,31 @@ impl Emitters {
             move || health::lag(&reader, &subscription, running.as_ref()).map(|lag| (lag, running));
         let (lag, mut running) = self.0.member.offload().run(counting).await?;
         let has_consumer = running.as_ref().is_some_and(|it| it.served > 0);
-        let mut is_silent = state.reader.is_some() && !has_consumer;
+        let mut is_silent = state.reader.is_some();
         if let Some(readers) = self.0.leading.lock().await.readers.get_mut(&state.id)
             && readers.expire(Instant::now())
         {
-            is_silent = !has_consumer && readers.are_silent(Instant::now());
+            is_silent = readers.are_silent(Instant::now());
             let stopped =
                 || Running { processed_ms_ago: u64::MAX, wanted: Some(0), ..Running::default() };
             running = Some(readers.add_to(running.unwrap_or_else(stopped), Instant::now()));
         }
         let definition = v1::SubscriptionDefinition::decode(state.definition.clone())
             .map_err(DefinitionError::from)?;
-        let owed_since_us = self.0.member.reader().erasure_owed_since_us(name);
-        let erasure_ms = owed_since_us.map_or(0, |since| now_us.saturating_sub(since) / 1_000);
+        let age_ms =
+            |since_us: Option<u64>| since_us.map_or(0, |it| now_us.saturating_sub(it) / 1_000);
+        let reader = self.0.member.reader();
+        let erasure_ms = age_ms(reader.erasure_owed_since_us(name));
+        let removal_ms = if is_silent && !has_consumer && lag.events == 0 {
+            let state = Arc::clone(state);
+            let searching = move || removals::first_unacknowledged_us(&reader, &state);
+            age_ms(self.0.member.offload().run(searching).await?)
+        } else {
+            0
+        };
         let mut health = health::health(&definition, state, running, lag, now_us);
-        ReaderDelays { erasure_ms, is_silent }.add_to(&mut health, definition.ack_timeout_ms);
+        ReaderDelays { erasure_ms, removal_ms, is_silent, has_consumer }
+            .add_to(&mut health, definition.ack_timeout_ms);
         Ok(health)
     }
 

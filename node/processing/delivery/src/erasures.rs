@@ -27,6 +27,7 @@ pub fn to_confirm(
     state: &SubscriptionState,
     history: u64,
     cursor: Option<ErasureCursor>,
+    has_problem: bool,
 ) -> Option<AppliedErasures> {
     let now = from_now(reader, history);
     let valid = cursor.filter(|it| it.history == history && it.revision <= now.revision);
@@ -34,7 +35,12 @@ pub fn to_confirm(
     let cursor = valid.or_else(|| state.reader.is_none().then_some(now))?;
     let applied = AppliedErasures { revision: cursor.revision, epoch_us: cursor.epoch_us };
     let after = ReaderErasures::after(state.reader, applied, &reader.keys(), now.epoch_us);
-    (state.reader != Some(after)).then_some(applied)
+    // Otherwise a stuck process and a working one would undo each other's reports, each with an entry in the log.
+    let revokes = matches!(
+        (state.reader, after),
+        (Some(ReaderErasures::Confirmed { .. }), ReaderErasures::Owed { .. })
+    );
+    (state.reader != Some(after) && !(revokes && has_problem)).then_some(applied)
 }
 
 /// Returns the ids of some erased keys, and advances the cursor. May read files.

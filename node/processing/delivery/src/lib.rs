@@ -13,4 +13,5 @@ pub mod links;
 pub mod monitor;
 mod readers;
 mod recorder;
+pub mod removals;
 pub mod source;

@@ -23,8 +23,11 @@ pub struct Readers {
 pub struct ReaderDelays {
     /// The age of the oldest erasure that no reader has confirmed; 0: there is none.
     pub erasure_ms: u64,
-    /// The subscription has a reader, but neither a recent report nor a consumer.
+    /// The same for the removals of a silent reader.
+    pub removal_ms: u64,
+    /// The subscription has a reader, but no recent report.
     pub is_silent: bool,
+    pub has_consumer: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -79,11 +82,20 @@ impl Readers {
 impl ReaderDelays {
     pub fn add_to(self, health: &mut v1::SubscriptionHealth, ack_timeout_ms: u64) {
         let delay_ms_max = READER_DELAY_MAX.as_millis() as u64;
-        let reason = if self.erasure_ms > delay_ms_max {
+        let owes_erasure = self.erasure_ms > delay_ms_max;
+        let reason = if self.is_silent && self.has_consumer {
+            // The consumers have replaced the reader, and their delivery is not stalled.
+            if !owes_erasure {
+                return;
+            }
+            "an earlier reader of changes has not confirmed an erasure, so its copy may still have the data"
+        } else if owes_erasure {
             health.stalled |= self.erasure_ms > ack_timeout_ms;
             "the reader has not confirmed an erasure, so its copy may still have the data"
         } else if self.is_silent && health.lag_ms > delay_ms_max && !health.stalled {
             "events wait, and the reader does not report"
+        } else if self.removal_ms > delay_ms_max {
+            "a deletion or truncation waits, and the reader does not report"
         } else {
             return;
         };
@@ -109,7 +121,7 @@ mod tests {
             (0, false, 5_001, 30_000, false, false),
         ] {
             let mut health = v1::SubscriptionHealth { lag_ms, ..Default::default() };
-            let delays = ReaderDelays { erasure_ms, is_silent };
+            let delays = ReaderDelays { erasure_ms, removal_ms: 0, is_silent, has_consumer: false };
             delays.add_to(&mut health, ack_timeout_ms);
             assert_eq!(!health.reason.is_empty(), is_named, "{delays:?}");
             assert_eq!(health.stalled, is_stalled, "{delays:?}");

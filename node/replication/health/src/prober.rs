@@ -164,6 +164,7 @@ impl Prober {
         let settings = *self.shared.settings.borrow();
         let roster = self.shared.roster.lock();
         let view = v1::HealthResponse {
+            cluster_id: member.identity().cluster_id.clone(),
             node_id: member.identity().node_id,
             members: roster.members(),
             settings: Some(settings.to_message()),

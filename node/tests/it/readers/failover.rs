@@ -1,9 +1,12 @@
 //! A reader whose only endpoint fails.
 
+use std::time::Duration;
+
 use reckon_api::client::Options;
+use reckon_api::testing::Checkup;
 use reckon_api::v1::watch_health_response::Message;
-use reckon_api::{Client, v1};
-use reckon_testkit::{DEADLINE, NodeProcess, Store};
+use reckon_api::{Client, Reason, v1};
+use reckon_testkit::{DEADLINE, NodeProcess, Store, eventually};
 
 use super::{Reader, run};
 
@@ -53,4 +56,49 @@ async fn reader_leaves_its_paused_endpoint() {
 async fn reader_leaves_its_removed_endpoint() {
     check(|leader, follower| drop(run(leader, &format!("members remove {} --yes", follower.name))))
         .await;
+}
+
+/// A client whose endpoint refuses calls, and names a member that answers as a node of this store.
+async fn start_refused_client(cluster_id: &str, deadline: Duration) -> (Client, Checkup) {
+    let view = |node_id, cluster_id: &str, members| {
+        let cluster_id = cluster_id.to_owned();
+        Message::Current(v1::HealthResponse { node_id, members, cluster_id, ..Default::default() })
+    };
+    let other = Checkup::start([Ok(v1::ConsistencyResult::Degraded)]).await;
+    other.tell(view(2, cluster_id, Vec::new()));
+    let endpoint = Checkup::start([Err(Reason::NotReady)]).await;
+    let client_address = other.address.to_string();
+    let member = v1::MemberHealth { node_id: 2, client_address, ..Default::default() };
+    endpoint.tell(view(1, "own", vec![member]));
+    let pause = Duration::from_millis(10);
+    let options = Options {
+        deadline,
+        backoff_first: pause,
+        backoff_max: pause,
+        rest_first: pause,
+        rest_max: pause,
+        ..Options::new([endpoint.address.to_string()])
+    };
+    (Client::new(options).unwrap(), endpoint)
+}
+
+async fn ask(client: &Client) -> Option<v1::ConsistencyResult> {
+    Some(client.check_now(v1::CheckNowRequest::default()).await.ok()?.report?.result())
+}
+
+#[tokio::test]
+async fn client_never_moves_to_another_store() {
+    let (client, _) = start_refused_client("foreign", Duration::from_millis(500)).await;
+    assert_eq!(ask(&client).await, None);
+}
+
+#[tokio::test]
+async fn client_returns_to_its_recovered_endpoint() {
+    let (client, endpoint) = start_refused_client("own", DEADLINE).await;
+    assert_eq!(ask(&client).await, Some(v1::ConsistencyResult::Degraded));
+    endpoint.says(Ok(v1::ConsistencyResult::Healthy));
+    eventually("the client returns", || async {
+        ask(&client).await.filter(|it| *it == v1::ConsistencyResult::Healthy)
+    })
+    .await;
 }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use reckon_api::v1::change_item::Kind;
 use reckon_api::{Reason, v1};
 use reckon_delivery::definition::Definition;
-use reckon_delivery::erasures;
+use reckon_delivery::{erasures, removals};
 use reckon_engine::engine::{ReadError, RecordedEvent, StateReader, SubscriptionState};
 use reckon_engine::filter::selector::Selector;
 use reckon_raft::Member;
@@ -14,9 +14,9 @@ use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::wire;
 use tonic::Status;
 
+use super::checkpoint;
 use super::events::{Bound, EventQueue};
 use super::losses::Losses;
-use super::{checkpoint, removals};
 
 /// The changes of one call. [`Self::open`] and [`Self::next_batch`] may read files.
 pub struct Feed {
@@ -211,4 +211,41 @@ fn events_missing(removed: v1::RemovedEvents) -> Status {
         ),
         [(name, value.to_string())],
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use reckon_delivery::removals::{after_name, within};
+    use reckon_engine::engine::{Command, Expectation, NOTICES_STREAM};
+
+    use super::*;
+    use crate::streams::tests::Tested;
+
+    #[test]
+    fn first_versions_replace_expired_notices() {
+        let (mut tested, all) = (Tested::new(), Selector::compile("", None, None, None).unwrap());
+        for stream_id in ["a", "b", "c", "d"] {
+            tested.append(10, stream_id);
+        }
+        // The notices get the positions 4 to 7, and the last removal is that of the first notice.
+        for stream_id in ["a", "b", "c", NOTICES_STREAM].map(str::to_owned) {
+            tested.apply(
+                20,
+                &Command::Truncate { stream_id, before_version: 1, expectation: Expectation::Any },
+            );
+        }
+        let names = |removals: Vec<v1::Removal>| {
+            removals.into_iter().map(|it| it.stream_id).collect::<String>()
+        };
+        for (positions, expected) in
+            [(0..5, ("", None, false)), (5..8, ("b", Some(6), true)), (6..8, ("c", None, false))]
+        {
+            let page = within(&tested.reader, &all, positions).unwrap();
+            assert_eq!(
+                (names(page.removals).as_str(), page.ends_at, page.lacks_removals),
+                expected
+            );
+        }
+        assert_eq!(names(after_name(&tested.reader, &all, &mut None).unwrap()), "abc");
+    }
 }

@@ -7,7 +7,6 @@ mod events;
 mod feed;
 mod follow;
 mod losses;
-mod removals;
 mod report;
 
 use std::sync::Arc;

@@ -31,7 +31,8 @@ impl ChangesService {
         };
         let cursor = erased.and_then(|it| it.erasures);
         if leading.member.levels().current() >= FeatureLevel::READERS
-            && let Some(applied) = erasures::to_confirm(&reader, state, history, cursor)
+            && let Some(applied) =
+                erasures::to_confirm(&reader, state, history, cursor, report.problem.is_some())
         {
             let target = found.target();
             decide(&leading, SubscriptionCommand::ConfirmErasures { target, applied }).await?;

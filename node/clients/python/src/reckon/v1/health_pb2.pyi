@@ -63,16 +63,18 @@ class HealthRequest(_message.Message):
     def __init__(self) -> None: ...
 
 class HealthResponse(_message.Message):
-    __slots__ = ("node_id", "members", "settings", "notices")
+    __slots__ = ("node_id", "members", "settings", "notices", "cluster_id")
     NODE_ID_FIELD_NUMBER: _ClassVar[int]
     MEMBERS_FIELD_NUMBER: _ClassVar[int]
     SETTINGS_FIELD_NUMBER: _ClassVar[int]
     NOTICES_FIELD_NUMBER: _ClassVar[int]
+    CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     node_id: int
     members: _containers.RepeatedCompositeFieldContainer[MemberHealth]
     settings: HealthSettings
     notices: _containers.RepeatedCompositeFieldContainer[HealthNotice]
-    def __init__(self, node_id: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberHealth, _Mapping]]] = ..., settings: _Optional[_Union[HealthSettings, _Mapping]] = ..., notices: _Optional[_Iterable[_Union[HealthNotice, _Mapping]]] = ...) -> None: ...
+    cluster_id: str
+    def __init__(self, node_id: _Optional[int] = ..., members: _Optional[_Iterable[_Union[MemberHealth, _Mapping]]] = ..., settings: _Optional[_Union[HealthSettings, _Mapping]] = ..., notices: _Optional[_Iterable[_Union[HealthNotice, _Mapping]]] = ..., cluster_id: _Optional[str] = ...) -> None: ...
 
 class MemberHealth(_message.Message):
     __slots__ = ("node_id", "name", "peer_address", "voter", "state", "since_us", "failures", "probed_at_us", "latency_us", "error", "client_address")

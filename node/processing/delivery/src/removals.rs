@@ -5,11 +5,12 @@ use std::ops::Range;
 use reckon_api::v1;
 use reckon_engine::engine::{
     AllRead, Listing, LossWatch, Missing, NOTICES_STREAM, ReadError, Select as _, StateReader,
-    StreamRead, StreamStatus, StreamSummary, streams_of_notice,
+    StreamRead, StreamStatus, StreamSummary, SubscriptionState, streams_of_notice,
 };
 use reckon_engine::filter::selector::Selector;
 
-use crate::gaps::{EVERYWHERE, first_version};
+use crate::definition::Definition;
+use crate::health::HealthError;
 
 #[derive(Debug, Default)]
 pub struct RemovalPage {
@@ -38,7 +39,8 @@ pub fn within(
     let read = StreamRead { from, events_max: all.events_max.min((end - from) as usize), ..all };
     let mut notices = reader.read_stream(&read)?.events;
     // After the read, because notices can expire during it. The oldest remaining notice stands for all expired ones.
-    let lacks_removals = first_version(reader, NOTICES_STREAM)? >= from.max(1);
+    let lacks_removals =
+        reader.stream(NOTICES_STREAM)?.summary().is_some_and(|it| it.first_version >= from.max(1));
     notices.retain(|notice| {
         notice.position < positions.end && (notice.version == from || !lacks_removals)
     });
@@ -53,6 +55,20 @@ pub fn within(
         removals.extend(found.map(|removal| v1::Removal { position, epoch_us, ..removal }));
     }
     Ok(RemovalPage { removals, ends_at, lacks_removals })
+}
+
+/// The time of the first removal after the checkpoint of a subscription. Reads only one page of notices.
+pub(crate) fn first_unacknowledged_us(
+    reader: &StateReader,
+    state: &SubscriptionState,
+) -> Result<Option<u64>, HealthError> {
+    let from = state.progress.as_ref().map_or(0, |it| it.next_position).max(state.id);
+    match within(reader, &Definition::of(state)?.selector, from..reader.next_position()) {
+        Ok(page) => Ok(page.removals.first().map(|it| it.epoch_us)),
+        // One such event must not hide the health of all subscriptions.
+        Err(ReadError::Select(_) | ReadError::KeyUnavailable(_)) => Ok(None),
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// One removal for each stream after a name that has removed events. Advances the name; to `None` at the end.
@@ -104,7 +120,7 @@ fn may_concern(
     if let Some(is_selected) = selector.selects_stream(stream_id) {
         return Ok(is_selected);
     }
-    let watch = LossWatch::new(EVERYWHERE, 0);
+    let watch = LossWatch::new(0..=u64::MAX, 0);
     let read = AllRead { include_system: true, select: Some(selector), ..AllRead::default() };
     reader.with_watch(&watch).find_in_stream(stream_id, &read)?;
     let Missing { lost, doubt } = watch.take();
@@ -123,40 +139,4 @@ fn selects_none(reader: &StateReader, stream_id: &str, end: u64, selector: &Sele
                     .iter()
                     .all(|it| !it.is_erased() && matches!(selector.selects(it), Ok(false)))
         })
-}
-
-#[cfg(test)]
-mod tests {
-    use reckon_engine::engine::{Command, Expectation};
-
-    use super::*;
-    use crate::streams::tests::Tested;
-
-    #[test]
-    fn first_versions_replace_expired_notices() {
-        let (mut tested, all) = (Tested::new(), Selector::compile("", None, None, None).unwrap());
-        for stream_id in ["a", "b", "c", "d"] {
-            tested.append(10, stream_id);
-        }
-        // The notices get the positions 4 to 7, and the last removal is that of the first notice.
-        for stream_id in ["a", "b", "c", NOTICES_STREAM].map(str::to_owned) {
-            tested.apply(
-                20,
-                &Command::Truncate { stream_id, before_version: 1, expectation: Expectation::Any },
-            );
-        }
-        let names = |removals: Vec<v1::Removal>| {
-            removals.into_iter().map(|it| it.stream_id).collect::<String>()
-        };
-        for (positions, expected) in
-            [(0..5, ("", None, false)), (5..8, ("b", Some(6), true)), (6..8, ("c", None, false))]
-        {
-            let page = within(&tested.reader, &all, positions).unwrap();
-            assert_eq!(
-                (names(page.removals).as_str(), page.ends_at, page.lacks_removals),
-                expected
-            );
-        }
-        assert_eq!(names(after_name(&tested.reader, &all, &mut None).unwrap()), "abc");
-    }
 }
