@@ -77,7 +77,8 @@ const (
 	// Half of the metadata of a snapshot.
 	revisionsBytesMax = 32 << 10
 	// SaveSnapshot knows the upcasts of at least this many states. A decision has up to two.
-	foldsRemembered = 2000
+	foldsRemembered             = 2000
+	verifiedSnapshotsRemembered = 10_000
 	// The comparison of two states gives up at a longer path of fields.
 	statePathBytesMax     = 4096
 	decideAttemptsDefault = 10

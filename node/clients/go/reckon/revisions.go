@@ -1,11 +1,6 @@
 package reckon
 
-import (
-	"maps"
-	"sync"
-
-	"reckon.dev/reckon.git/node/clients/go/reckonv1"
-)
+import "reckon.dev/reckon.git/node/clients/go/reckonv1"
 
 // revisions says which upcasts a state was folded with, by event type. Empty text: its events were not converted.
 // Nil: unknown.
@@ -74,53 +69,3 @@ func (r *readRevisions) include(state revisions, eventType string) {
 }
 
 func isSameRevision(one, other *string) bool { return one != nil && other != nil && *one == *other }
-
-// recentFolds are the revisions of a client's latest decisions, for [Client.SaveSnapshot].
-type recentFolds struct {
-	lock sync.Mutex
-	// A full newer generation replaces the older one.
-	newer, older map[foldKey]revisions
-}
-
-type foldKey struct {
-	stream  string
-	version uint64
-	// isAppended is true if the version includes new events, which the application may fold itself.
-	isAppended bool
-}
-
-func (f *recentFolds) add(key foldKey, folded revisions) {
-	f.lock.Lock()
-	defer f.lock.Unlock()
-	merged := maps.Clone(folded)
-	for eventType, earlier := range f.get(key) {
-		// The application may save the state of either decision.
-		if revision, isFolded := folded[eventType]; isFolded && !isSameRevision(earlier, revision) {
-			earlier = nil
-		}
-		merged[eventType] = earlier
-	}
-	if f.newer == nil || len(f.newer) >= foldsRemembered {
-		f.older = f.newer
-		f.newer = map[foldKey]revisions{}
-	}
-	f.newer[key] = merged
-}
-
-func (f *recentFolds) find(stream string, version uint64) revisions {
-	f.lock.Lock()
-	defer f.lock.Unlock()
-	for _, isAppended := range []bool{false, true} {
-		if found := f.get(foldKey{stream, version, isAppended}); len(found) > 0 {
-			return found
-		}
-	}
-	return unrecorded()
-}
-
-func (f *recentFolds) get(key foldKey) revisions {
-	if found, isNew := f.newer[key]; isNew {
-		return found
-	}
-	return f.older[key]
-}

@@ -3,6 +3,7 @@ package reckon
 import (
 	"bytes"
 	"context"
+	"log/slog"
 	"reflect"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
@@ -30,7 +31,7 @@ type LoadSnapshotOptions struct {
 }
 
 // SaveSnapshot saves the state that includes the events up to a version. It is encoded like [NewEvent.Data].
-// If the JSON does not restore the state, [Decide] ignores the snapshot.
+// If the JSON does not restore the state, it warns, and [Decide] ignores the snapshot.
 func (c *Client) SaveSnapshot(
 	ctx context.Context, stream string, version uint64, state any, options *SaveSnapshotOptions,
 ) error {
@@ -38,9 +39,15 @@ func (c *Client) SaveSnapshot(
 	if err != nil {
 		return err
 	}
-	record := snapshotRecord{Revisions: c.recent.find(stream, version), Change: change}
+	record := snapshotRecord{Revisions: c.recent.find(stream, version)}
 	if change != "" {
+		// An erasure leaves the metadata, and the name of a lost field would show that it had a value.
+		record.Change = "its JSON does not restore the saved state"
 		record.Type = c.nameLostType(state)
+		decided := c.recent.states.get(stateKey{stream, max(orDefault(options).SchemaVersion, 1)})
+		if !isUntyped(record.Type) || decided != nil && record.check(decided, false) != nil {
+			warnThrottled("a snapshot cannot replace its events, so keep them", slog.String("stream", stream), "error", change)
+		}
 	}
 	request.Metadata = record.encode()
 	return c.sendSnapshot(ctx, stream, version, request, orDefault(options))
@@ -66,7 +73,7 @@ func (c *Client) encodeState(
 		return request, "", nil
 	}
 	restored := reflect.New(typed.Type())
-	// The text of the error can contain values, which do not belong in metadata.
+	// The text of the error can contain values, which do not belong in logs.
 	if (Snapshot{&reckonv1.Snapshot{Data: data}}).Decode(restored.Interface()) != nil {
 		return request, "the state cannot be decoded from its JSON", nil
 	}

@@ -11,7 +11,7 @@ type snapshotRecord struct {
 	Revisions revisions `json:"reckon.revisions"`
 	// Upcast is the option of the decision. Only automatic snapshots have it.
 	Upcast *bool `json:"reckon.upcast,omitempty"`
-	// Change says how the JSON differs from the saved state if it is decoded into the same Type.
+	// Change says that the JSON differs from the saved state if it is decoded into the same Type.
 	Change string `json:"reckon.go.change,omitempty"`
 	Type   string `json:"reckon.go.type,omitempty"`
 }

@@ -65,7 +65,9 @@ func (f *streamFold[State]) findSnapshot(ctx context.Context) (Snapshot, error) 
 	if f.SnapshotSchemaVersion == 0 && f.SnapshotEvery == 0 {
 		return Snapshot{}, nil
 	}
-	snapshot, err := f.client.LoadSnapshot(ctx, f.stream, &LoadSnapshotOptions{SchemaVersion: max(f.SnapshotSchemaVersion, 1)})
+	schemaVersion := max(f.SnapshotSchemaVersion, 1)
+	f.client.recent.states.set(stateKey{f.stream, schemaVersion}, reflect.TypeFor[State](), foldsRemembered)
+	snapshot, err := f.client.LoadSnapshot(ctx, f.stream, &LoadSnapshotOptions{SchemaVersion: schemaVersion})
 	if errors.Is(err, ErrSnapshotNotFound) || isAbsent(err) {
 		return Snapshot{}, nil
 	}
@@ -114,12 +116,13 @@ func (f *streamFold[State]) foldIfMatching(ctx context.Context, snapshot Snapsho
 	var doubt error
 	// A foreign snapshot may lack a part of its state, so a checked one replaces it if possible.
 	if !record.isForeign() || f.SnapshotEvery == 0 {
-		if doubt = foldSnapshot(); !errors.As(doubt, new(uncheckedError)) {
+		if doubt = foldSnapshot(); doubt == nil && record.isForeign() {
+			return f.verify(ctx, snapshot)
+		} else if !errors.As(doubt, new(uncheckedError)) {
 			return doubt
 		}
 	}
-	refusesLacks := Decider[State]{Initial: f.Initial, Evolve: f.Evolve}
-	err := f.foldFrom(ctx, refusesLacks, foldStart{})
+	err := f.foldWhole(ctx)
 	if errors.As(err, new(*IncompleteError)) {
 		start.acceptsDoubt = true
 		return foldSnapshot()
@@ -127,6 +130,31 @@ func (f *streamFold[State]) foldIfMatching(ctx context.Context, snapshot Snapsho
 		f.warn("is ignored", doubt)
 	}
 	return err
+}
+
+// verify compares the result of a foreign snapshot once with that of all events, if they exist.
+func (f *streamFold[State]) verify(ctx context.Context, snapshot Snapshot) error {
+	key := snapshotKey{f.stream, snapshot.Version, snapshot.SavedAtUs}
+	if !f.client.recent.verified.get(key) {
+		continued := *f
+		decision := *f.decision
+		if err := f.foldWhole(ctx); errors.As(err, new(*IncompleteError)) {
+			*f = continued
+			*f.decision = decision
+		} else if err != nil || f.end != continued.end {
+			return err
+		} else if change := findChange(reflect.ValueOf(&f.decision.State), reflect.ValueOf(&decision.State)); change != "" {
+			f.warn("is ignored", mismatchError("its events give another state: "+change))
+			return nil
+		}
+	}
+	f.client.recent.verified.set(key, true, verifiedSnapshotsRemembered)
+	return nil
+}
+
+// foldWhole refuses missing events, whatever the decision allows.
+func (f *streamFold[State]) foldWhole(ctx context.Context) error {
+	return f.foldFrom(ctx, Decider[State]{Initial: f.Initial, Evolve: f.Evolve}, foldStart{})
 }
 
 func (f *streamFold[State]) foldFrom(ctx context.Context, decider Decider[State], start foldStart) (err error) {

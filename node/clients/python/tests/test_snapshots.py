@@ -1,8 +1,10 @@
 """The equality of states, and decisions with nodes that a running store cannot imitate."""
 
+import json
 from collections import defaultdict, deque
-from dataclasses import dataclass
+from dataclasses import dataclass, make_dataclass
 from datetime import UTC, datetime
+from functools import cached_property
 from pathlib import Path
 from types import MappingProxyType, SimpleNamespace
 
@@ -11,7 +13,10 @@ from pydantic import AnyUrl, BaseModel
 from test_core import BROKEN, Script, batch, header
 
 import reckon
-from reckon._core.models import encode_unset_fields, restore_unset_fields
+from reckon._core.revisions import MismatchError
+from reckon._core.salt import decrypt_with
+from reckon._core.snapshot_record import SnapshotRecord
+from reckon._core.snapshots import encode_snapshot
 from reckon._core.states import describe_state, digest_state, find_change
 from reckon.v1.snapshots_pb2 import LoadSnapshotResponse
 
@@ -27,6 +32,19 @@ class Cart(BaseModel):
     at: datetime
     link: AnyUrl
     items: list[str] = []
+    total: float = 0
+
+
+class Line(BaseModel, frozen=True):
+    count: int
+
+    @cached_property
+    def price(self):
+        return 2 * self.count
+
+
+def encode(state):
+    return encode_snapshot(SimpleNamespace(encoder=None), "s", 0, state, {})
 
 
 @pytest.mark.parametrize(
@@ -55,19 +73,49 @@ def test_immutable_value_may_be_shared():
     assert describe_state([Money(1)] * 2) == describe_state([Money(1), Money(1)])
 
 
-def test_model_keeps_its_unset_fields():
+def test_model_keeps_unset_fields_and_integers():
     cart = Cart(at=NOON, link="a:b")
     cart.items.append("pen")
     restored = Cart.model_validate_json(cart.model_dump_json())
     assert find_change(describe_state(cart), describe_state(restored))
-    restore_unset_fields(restored, encode_unset_fields(describe_state(cart)))
+    saved = encode(cart)
+    SnapshotRecord(saved.metadata).complete(restored, saved.data)
     assert find_change(describe_state(cart), describe_state(restored)) is None
 
 
-def test_digest_is_stable_and_omits_data():
-    assert {digest_state(describe_state(Money(it)), b'{"cents":%d}' % it) for it in (1, 2)} == {
-        "Money:39e7fef3f1e02fd6"
+def test_only_a_stale_cached_property_counts():
+    line = Line(count=1)
+    assert line.price == 2
+    assert describe_state(line) == describe_state(Line(count=1))
+    assert describe_state(line.model_copy(update={"count": 2})) != describe_state(Line(count=2))
+
+
+def test_stored_metadata_stays_valid():
+    assert digest_state(describe_state(Money(1)), b"1 ") == {
+        "root": "abc69c1f7450247e",
+        "classes": "cf3998d2137dd85c",
+        "values": "0854647c1b6609ac",
     }
+    assert decrypt_with(b"1 ", "JSvizD/JHURP9dk=") == [1]
+
+
+def test_metadata_confirms_no_guessed_state():
+    saved, guessed = (json.loads(encode(Cart(at=NOON, link="a:b")).metadata) for _ in range(2))
+    assert [key for key in saved if saved[key] == guessed[key]] == ["reckon.revisions"]
+    assert not saved["reckon.python.digest"].items() & guessed["reckon.python.digest"].items()
+
+
+def test_plain_state_gets_no_salt():
+    assert encode([1]).data == b"[1]"
+
+
+def test_renamed_inner_class_is_only_a_doubt():
+    saved = encode([Money(1)])
+    record = SnapshotRecord(saved.metadata)
+    renamed = make_dataclass("Cash", ["cents"], namespace={"__module__": __name__})
+    assert record.compare([renamed(1)], saved.data, upcast=False)
+    with pytest.raises(MismatchError):
+        record.compare([renamed(2)], saved.data, upcast=False)
 
 
 def count_events(script, **options):

@@ -9,8 +9,9 @@ import { ConflictError, IncompleteHistoryError, NotFoundError } from "./errors.j
 import type { EventBody, NewEvent, RecordedEvent } from "./event.js";
 import { DECIDE_ATTEMPTS_DEFAULT, DECIDE_ATTEMPTS_MAX } from "./limits.js";
 import { Reading } from "./read.js";
+import { RecentFolds } from "./recent.js";
 import { backOff } from "./retry.js";
-import { ReadRevisions, RecentFolds } from "./revisions.js";
+import { ReadRevisions } from "./revisions.js";
 import { nameLack, type Lack, type Query } from "./selection.js";
 
 /** The functions run again after each conflict, so they should have no side effects. */

@@ -1,13 +1,12 @@
 // A decision uses a snapshot only if it has the state that its events would give.
 
-import { types } from "node:util";
 import type { Abortable, Connection } from "./connection.js";
 import { describe, IncompleteHistoryError } from "./errors.js";
 import * as v1 from "./gen/v1.js";
-import { decodeData } from "./json.js";
 import { SNAPSHOTS_KEPT } from "./limits.js";
+import { RecentFolds } from "./recent.js";
 import { ask } from "./retry.js";
-import { MismatchError, RecentFolds, UncheckedError, type ReadRevisions, type Revisions } from "./revisions.js";
+import { MismatchError, UncheckedError, type ReadRevisions, type Revisions } from "./revisions.js";
 import { SnapshotRecord } from "./snapshot-record.js";
 import { encodeState, findSnapshot } from "./snapshot.js";
 import { findChange } from "./state.js";
@@ -34,8 +33,6 @@ export interface Folded<S> {
 /** `whole` refuses missing events, whatever the decision allows. */
 export type Fold<S> = (options: { start?: FoldStart<S>; whole?: boolean }) => Promise<Folded<S>>;
 
-type Content = Pick<v1.Snapshot, "data" | "contentType">;
-
 export class DecisionSnapshots<S> {
   constructor(
     private readonly connection: Connection,
@@ -50,11 +47,12 @@ export class DecisionSnapshots<S> {
 
   /** Folds from the latest snapshot or from the first event, and saves a snapshot if one is due. */
   async fold(fold: Fold<S>): Promise<Folded<S>> {
+    const { every, restore, schemaVersion } = this.options;
+    RecentFolds.of(this.connection).conversions.set(`${schemaVersion} ${this.stream}`, { restore });
     const found = await findSnapshot(this.connection, this.stream, this.options);
-    const snapshot = found && this.#hasState(found) ? found : undefined;
+    const snapshot = found && new SnapshotRecord(found).hasState(restore) ? found : undefined;
     const folded = await (snapshot ? this.#foldWith(snapshot, fold) : fold({}));
     const { state, stateVersion, events, read } = folded;
-    const { every } = this.options;
     // A snapshot of an incomplete history would hide the lack from later decisions.
     if (!every || stateVersion === undefined || !folded.isWhole || read.hasChanged) return folded;
     const revisions = read.select(folded.eventTypes);
@@ -65,7 +63,7 @@ export class DecisionSnapshots<S> {
   }
 
   async #foldWith(snapshot: v1.Snapshot, fold: Fold<S>): Promise<Folded<S>> {
-    const record = new SnapshotRecord(snapshot.metadata);
+    const record = new SnapshotRecord(snapshot);
     const matched = await capture(MismatchError, this.#foldIfMatching(snapshot, record, fold));
     if (!(matched instanceof MismatchError)) return matched;
     this.#warn("is ignored", matched.message);
@@ -84,7 +82,8 @@ export class DecisionSnapshots<S> {
     // A foreign snapshot may lack a part of its state, so a checked one replaces it if possible.
     if (!(record.isForeign && this.options.every)) {
       const checked = await capture(UncheckedError, fold({ start: await this.#begin(snapshot, record, refuseDoubt) }));
-      if (!(checked instanceof UncheckedError)) return checked;
+      if (!(checked instanceof UncheckedError))
+        return record.isForeign ? this.#verify(snapshot, checked, fold) : checked;
       doubt = checked.message;
     }
     const whole = await capture(IncompleteHistoryError, fold({ whole: true }));
@@ -96,9 +95,25 @@ export class DecisionSnapshots<S> {
     return whole;
   }
 
+  /** Compares the result of a foreign snapshot once with that of all events, if they exist. */
+  async #verify(snapshot: v1.Snapshot, continued: Folded<S>, fold: Fold<S>): Promise<Folded<S>> {
+    const { verified } = RecentFolds.of(this.connection);
+    const key = `${snapshot.version} ${snapshot.savedAtUs} ${this.stream}`;
+    const whole = verified.has(key) ? undefined : await capture(IncompleteHistoryError, fold({ whole: true }));
+    if (!whole || whole instanceof IncompleteHistoryError) {
+      verified.set(key, true);
+      return continued;
+    }
+    if (whole.stateVersion !== continued.stateVersion) return whole;
+    const change = findChange(whole.state, continued.state);
+    if (change) this.#warn("is ignored", `its events give another state: ${change}`);
+    else verified.set(key, true);
+    return whole;
+  }
+
   async #begin(snapshot: v1.Snapshot, record: SnapshotRecord, onDoubt: (cause: string) => void): Promise<FoldStart<S>> {
-    const state = await this.#restore(snapshot);
-    const stateDoubt = record.compare(state, snapshot.data, this.options.upcast);
+    const state = await record.restore(this.options.restore);
+    const stateDoubt = record.compare(state, this.options.upcast);
     const check = (read: ReadRevisions) => {
       const doubt = read.compare() ?? stateDoubt;
       if (doubt) onDoubt(doubt);
@@ -108,33 +123,18 @@ export class DecisionSnapshots<S> {
 
   /** A failure is a warning, because the decision does not need the snapshot. */
   async #save(state: S, version: bigint, revisions: Revisions): Promise<void> {
-    const { schemaVersion, signal, upcast } = this.options;
+    const { restore, schemaVersion, signal, upcast } = this.options;
     if (state == null) return;
     try {
       const encoded = encodeState(this.connection, state, revisions, upcast);
-      const change = findChange(state, this.#hasState(encoded) ? await this.#restore(encoded) : undefined);
+      const record = new SnapshotRecord(encoded);
+      const change = findChange(state, record.hasState(restore) ? await record.restore(restore) : undefined);
       if (change) throw new Error(`${change}; convert it in snapshot.restore`);
       const request = { ...encoded, streamId: this.stream, version, schemaVersion, keep: SNAPSHOTS_KEPT };
       await ask(this.connection, v1.Snapshots.method.save, request, signal);
     } catch (error) {
       signal?.throwIfAborted();
       this.#warn("is not saved", describe(error));
-    }
-  }
-
-  /** As in the store, an empty or null snapshot replaces no events. Bytes are no state without `restore`. */
-  #hasState({ data, contentType }: Content): boolean {
-    const saved = decodeData(data, contentType);
-    return saved != null && data.length > 0 && (this.options.restore !== undefined || !types.isUint8Array(saved));
-  }
-
-  async #restore({ data, contentType }: Content): Promise<S> {
-    const { restore } = this.options;
-    const saved = decodeData(data, contentType);
-    try {
-      return restore ? await restore(saved) : (saved as S);
-    } catch (cause) {
-      throw new MismatchError(`snapshot.restore throws: ${describe(cause)}`, { cause });
     }
   }
 

@@ -58,9 +58,15 @@ export const BATCH_EVENTS_DEFAULT = 100;
 export const SNAPSHOTS_KEPT = 3;
 /** Half of the metadata of a snapshot. */
 export const REVISIONS_BYTES_MAX = 32 << 10;
+/** Most of the other half. */
+export const UNDEFINED_PROPERTIES_BYTES_MAX = 30 << 10;
 export const STATE_DIGEST_DIGITS = 16;
+export const SALT_BITS = 128;
 /** `saveSnapshot` knows the upcasts of this many states. A decision has up to two. */
 export const FOLDS_REMEMBERED = 2000;
+/** It knows `snapshot.restore` of this many streams. Each function can keep other objects alive. */
+export const CONVERSIONS_REMEMBERED = 128;
+export const VERIFIED_SNAPSHOTS_REMEMBERED = 10_000;
 /** An equal warning is repeated after this time, or after this many other ones. */
 export const WARNING_INTERVAL_MS = 60_000;
 export const WARNINGS_REMEMBERED = 1_000;

@@ -1,8 +1,6 @@
 // Which upcasts a state was folded with.
 
-import type { Connection } from "./connection.js";
 import type * as v1 from "./gen/v1.js";
-import { FOLDS_REMEMBERED } from "./limits.js";
 
 /** By event type. Empty text: its events were not converted. Null: unknown. */
 export type Revisions = ReadonlyMap<string, string | null>;
@@ -58,35 +56,5 @@ export class ReadRevisions {
 
   #get(type: string): string | undefined {
     return this.upcast ? this.#reported.get(type) : "";
-  }
-}
-
-/** The revisions of a client's latest decisions, for `saveSnapshot`. */
-export class RecentFolds {
-  static readonly #all = new WeakMap<Connection, RecentFolds>();
-  readonly #folds = new Map<string, Revisions>();
-
-  static of(connection: Connection): RecentFolds {
-    const recent = this.#all.get(connection) ?? new RecentFolds();
-    this.#all.set(connection, recent);
-    return recent;
-  }
-
-  /** An "appended" version includes new events, which the application may fold itself. */
-  add(kind: "folded" | "appended", stream: string, version: bigint, revisions: Revisions): void {
-    const key = `${kind} ${version} ${stream}`;
-    const merged = new Map(this.#folds.get(key));
-    // The application may save the state of either decision.
-    for (const [type, revision] of revisions)
-      merged.set(type, !merged.has(type) || merged.get(type) === revision ? revision : null);
-    this.#folds.delete(key);
-    this.#folds.set(key, merged);
-    const [oldest = ""] = this.#folds.keys();
-    if (this.#folds.size > FOLDS_REMEMBERED) this.#folds.delete(oldest);
-  }
-
-  find(stream: string, version: bigint): Revisions {
-    const found = this.#folds.get(`folded ${version} ${stream}`) ?? this.#folds.get(`appended ${version} ${stream}`);
-    return found?.size ? found : UNRECORDED;
   }
 }

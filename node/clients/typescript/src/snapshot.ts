@@ -6,9 +6,12 @@ import { NotFoundError } from "./errors.js";
 import { dateOf } from "./event.js";
 import * as v1 from "./gen/v1.js";
 import { decodeData, encodeData } from "./json.js";
+import { RecentFolds } from "./recent.js";
 import { ask } from "./retry.js";
-import { RecentFolds, type Revisions } from "./revisions.js";
-import { encodeRecord } from "./snapshot-record.js";
+import { MismatchError, type Revisions } from "./revisions.js";
+import { encodeRecord, SnapshotRecord, type Content } from "./snapshot-record.js";
+import { findChange } from "./state.js";
+import { warnThrottled } from "./warnings.js";
 
 export interface Snapshot<S = unknown> {
   /** The version of the last event that the state includes. */
@@ -41,8 +44,12 @@ export async function saveSnapshot(
   if (state === undefined) throw invalid("state", state, "a JSON value or a Uint8Array");
   const { signal, ...settings } = options;
   const last = integer("version", version);
-  const revisions = RecentFolds.of(connection).find(streamId, last);
+  const recent = RecentFolds.of(connection);
+  const revisions = recent.find(streamId, last);
   const request = { ...settings, streamId, version: last, ...encodeState(connection, state, revisions) };
+  const conversion = recent.conversions.get(`${settings.schemaVersion ?? 1} ${streamId}`);
+  const loss = conversion && (await findLoss(new SnapshotRecord(request), state, conversion.restore));
+  if (loss) warnThrottled(`a snapshot of ${streamId} cannot replace its events, so keep them`, loss);
   await ask(connection, v1.Snapshots.method.save, request, signal);
 }
 
@@ -58,14 +65,9 @@ export async function loadSnapshot<S>(
   return { version, state: decodeData(data, contentType) as S, schemaVersion, savedAt: dateOf(savedAtUs) };
 }
 
-export function encodeState(
-  { encoder }: Connection,
-  state: unknown,
-  revisions: Revisions,
-  upcast?: boolean,
-): Pick<v1.Snapshot, "data" | "contentType" | "metadata"> {
+export function encodeState({ encoder }: Connection, state: unknown, revisions: Revisions, upcast?: boolean): Content {
   const { bytes: data, contentType } = encodeData("state", state, { encoder, owner: "a snapshot" });
-  return { data, contentType, metadata: encodeRecord(state, data, revisions, upcast) };
+  return { contentType, ...encodeRecord(state, data, revisions, upcast) };
 }
 
 export async function findSnapshot(
@@ -78,5 +80,22 @@ export async function findSnapshot(
   } catch (error) {
     if (error instanceof NotFoundError && error.reason !== "STORE_NOT_FOUND" && error.reason) return undefined;
     throw error;
+  }
+}
+
+/** Says why a decision with this conversion would ignore a snapshot. */
+async function findLoss(
+  record: SnapshotRecord,
+  state: unknown,
+  restore?: (saved: unknown) => unknown,
+): Promise<string | undefined> {
+  if (!record.hasState(restore)) return undefined;
+  let restored = state;
+  try {
+    restored = await record.restore(restore);
+    return record.compare(restored, false);
+  } catch (error) {
+    if (!(error instanceof MismatchError)) throw error;
+    return findChange(state, restored) ?? error.message;
   }
 }

@@ -1,10 +1,13 @@
 // Describes all that a program can observe of a state. Two states are equal if their descriptions are.
 
-import { createHash, randomUUID } from "node:crypto";
+import { randomUUID } from "node:crypto";
 import { types } from "node:util";
-import { applyToJson, decodeData, isInstance } from "./json.js";
-import { STATE_DIGEST_DIGITS } from "./limits.js";
+import { applyToJson, isInstance } from "./json.js";
 import { readPrivateFields } from "./private-fields.js";
+import { hashWith } from "./salt.js";
+
+/** Hashes of a state's own class, of the classes of all its parts, and of the rest. */
+export type Digest = Record<"root" | "classes" | "values", string>;
 
 /** One value, without those inside it. */
 interface Part {
@@ -22,16 +25,15 @@ export function findChange(state: unknown, restored: unknown): string | undefine
   return part && `${part.path} (${part.type}) is not restored as it was`;
 }
 
-/** Identifies how a state differs from its JSON, as `type:hash`. Undefined: it does not differ. */
-export function digestState(state: unknown, data: Uint8Array): string | undefined {
+export function digestState(state: unknown, data: Uint8Array): Digest {
   const parts = describeState(state);
-  const plain = describeState(decodeData(data, ""));
-  if (!findChangedPart(parts, plain)) return undefined;
-  // An erasure leaves the digest, so a value of the data counts only by its place there.
-  const places = new Map(plain.map(({ text }, index) => [text, index]));
-  const lines = parts.map(({ depth, type, text }) => [depth, type, places.get(text) ?? text]);
-  const digits = createHash("sha256").update(JSON.stringify(lines)).digest("hex");
-  return `${parts[0]?.type ?? ""}:${digits.slice(0, STATE_DIGEST_DIGITS)}`;
+  const values = parts.map(({ depth, type, text, identity }) => [
+    depth,
+    identity && typeof identity === "object" ? "" : type,
+    text,
+  ]);
+  const classes = parts.map(({ type }) => type);
+  return { root: hashWith(data, classes[0]), classes: hashWith(data, classes), values: hashWith(data, values) };
 }
 
 function findChangedPart(before: Part[], after: Part[]): Part | undefined {

@@ -2,7 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { runInNewContext } from "node:vm";
 import { v1 } from "../src/index.js";
-import { ReadRevisions } from "../src/revisions.js";
+import { MismatchError, ReadRevisions } from "../src/revisions.js";
+import { decryptWith } from "../src/salt.js";
+import { encodeRecord, SnapshotRecord } from "../src/snapshot-record.js";
 import { digestState, findChange } from "../src/state.js";
 import { BROKEN, scripted } from "./scripted.js";
 
@@ -37,9 +39,42 @@ test("plain state of another realm is equal", () => {
   assert.equal(findChange(runInNewContext("({ a: [1] })"), { a: [1] }), undefined);
 });
 
-test("digest is stable and omits data", () => {
-  for (const state of [[new Date(1)], [new Date(2)]])
-    assert.equal(digestState(state, Buffer.from(JSON.stringify(state))), "Array:2f2cae646245555c");
+function encode(state: unknown) {
+  return { contentType: "", ...encodeRecord(state, Buffer.from(JSON.stringify(state)), new Map()) };
+}
+
+test("stored metadata stays valid", () => {
+  assert.deepEqual(digestState([new Date(1)], Buffer.from("1 ")), {
+    root: "635cd420d5c13588",
+    classes: "79b61ff5d73efea3",
+    values: "9596a4146cb7d8cf",
+  });
+  assert.deepEqual(decryptWith(Buffer.from("1 "), "JSvizD/JHURP9dk="), [1]);
+});
+
+test("metadata confirms no guessed state", () => {
+  const state = { pin: new Box(1234), ada: undefined };
+  const listValues = () =>
+    Buffer.from(encode(state).metadata)
+      .toString()
+      .match(/:"[^"]+"/g) ?? [];
+  assert.equal(new Set([...listValues(), ...listValues()]).size, 8);
+});
+
+test("plain state gets no salt", () => {
+  assert.deepEqual(encode([1]).data, Buffer.from("[1]"));
+});
+
+test("undefined properties return to their places", async () => {
+  const state = { a: undefined, b: [{}, { 2: undefined, c: null, ["__proto__"]: undefined, d: { e: undefined } }] };
+  assert.equal(findChange(state, await new SnapshotRecord(encode(state)).restore()), undefined);
+});
+
+test("renamed inner class is only a doubt", () => {
+  class Renamed extends Box {}
+  const record = new SnapshotRecord(encode([new Box(1)]));
+  assert.ok(record.compare([new Renamed(1)], false));
+  assert.throws(() => record.compare([new Renamed(2)], false), MismatchError);
 });
 
 test("node without revisions confirms no snapshot", () => {

@@ -16,7 +16,7 @@ from .cursors import Reading
 from .errors import ConflictError, IncompleteError, NotFoundError, ReckonError, invalid
 from .events import Event
 from .filters import Filter, Query, encode_filter
-from .revisions import RecentFolds
+from .recent import RecentFolds
 from .snapshots import DecisionSnapshots, Folded, FoldStart
 
 S = TypeVar("S")

@@ -59,8 +59,12 @@ SNAPSHOTS_KEPT = 3
 # Half of the metadata of a snapshot.
 REVISIONS_BYTES_MAX = 32 << 10
 STATE_DIGEST_DIGITS = 16
+SALT_BITS = 128
 # `save_snapshot` knows the upcasts of this many states. A decision has up to two.
 FOLDS_REMEMBERED = 2000
+# It knows `from_snapshot` of this many streams. Each function can keep other objects alive.
+CONVERSIONS_REMEMBERED = 128
+VERIFIED_SNAPSHOTS_REMEMBERED = 10_000
 # An equal warning is repeated after this time, or after this many other ones.
 WARNING_INTERVAL_S = 60.0
 WARNINGS_REMEMBERED = 1000

@@ -1,8 +1,6 @@
 """What the JSON of a pydantic model lacks."""
 
-import base64
-import json
-import zlib
+from decimal import Decimal
 from typing import Any
 
 from .states import Part, describe_state, find_change
@@ -12,17 +10,22 @@ def find_secret(model: object) -> str | None:
     return next((part.path for part in describe_state(model, "model") if hasattr(part.kind, "get_secret_value")), None)
 
 
-def encode_unset_fields(state: list[Part]) -> str | None:
-    """A dump has all fields, so all are set in a model that is validated from it. None: no field is unset."""
-    unset = [sorted(type(model).model_fields.keys() - model.model_fields_set) for model in _list_models(state)]
-    return base64.b64encode(zlib.compress(json.dumps(unset).encode())).decode() if any(unset) else None
+def list_field_notes(state: list[Part]) -> list[dict[str, list[str]]]:
+    """Validating a dump sets all fields, and converts the integer of `total: float = 0`. Empty: neither matters."""
+    notes = []
+    for model in _list_models(state):
+        fields = type(model).model_fields
+        integers = [it for it in fields if type(vars(model).get(it)) is int and fields[it].annotation is not int]
+        notes.append({"unset": sorted(fields.keys() - model.model_fields_set), "integers": integers})
+    return notes if any(any(note.values()) for note in notes) else []
 
 
-def restore_unset_fields(state: object, encoded: str | None) -> None:
-    if encoded:
-        unset = json.loads(zlib.decompress(base64.b64decode(encoded)))
-        for model, names in zip(_list_models(describe_state(state)), unset, strict=False):
-            model.model_fields_set.difference_update(names)
+def apply_field_notes(state: object, notes: list[dict[str, list[str]]]) -> None:
+    for model, note in zip(_list_models(describe_state(state)), notes, strict=False):
+        model.model_fields_set.difference_update(note["unset"])
+        for name in note["integers"]:
+            if isinstance(value := vars(model).get(name), float | Decimal) and value == int(value):
+                vars(model)[name] = int(value)
 
 
 def list_outer_models(state: list[Part]) -> list[Any]:
@@ -40,7 +43,7 @@ def find_lost_value(model: Any, data: bytes) -> str | None:
     except ValueError as error:
         return str(error)
     parts = describe_state(model)
-    restore_unset_fields(restored, encode_unset_fields(parts))
+    apply_field_notes(restored, list_field_notes(parts))
     return None if restored == model else find_change(parts, describe_state(restored))
 
 

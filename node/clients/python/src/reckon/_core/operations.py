@@ -40,8 +40,8 @@ from .errors import invalid
 from .events import Event, Snapshot
 from .filters import Filter, Query, encode_filter
 from .log import log
-from .revisions import RecentFolds
-from .snapshots import DecisionSnapshots, check_models, encode_snapshot, load_snapshot
+from .recent import RecentFolds
+from .snapshots import DecisionSnapshots, check_models, encode_snapshot, load_snapshot, warn_if_lossy
 from .subscriptions import SubscriptionOperations
 from .transport import Stop, Transport
 
@@ -214,6 +214,7 @@ class Operations(SubscriptionOperations):
             keep=check_count("keep", keep),
         )
         request.MergeFrom(options)
+        await warn_if_lossy(self._caller, self._recent, request, state)
         return await self.call(request, SaveSnapshotResponse)
 
     async def load_snapshot(

@@ -1,12 +1,9 @@
 """Which upcasts a state was folded with."""
 
-import threading
 from collections.abc import Iterable
 from dataclasses import dataclass, field
 
 from reckon.v1.streams_pb2 import UpcastRevision
-
-from . import limits
 
 Revisions = dict[str, str | None]
 """By event type. Empty text: its events were not converted. None: unknown."""
@@ -56,28 +53,3 @@ class ReadRevisions:
         """Returns the revisions of a state that continues a snapshot with events of these types."""
         selected = {**dict.fromkeys(types), **saved}
         return {name: known if (it := self.get(name)) is None else it for name, known in selected.items()}
-
-
-class RecentFolds:
-    """The revisions of a client's latest decisions, for `save_snapshot`."""
-
-    def __init__(self) -> None:
-        self._folds: dict[tuple[str, int, bool], Revisions] = {}
-        self._lock = threading.Lock()
-
-    def add(self, stream: str, version: int, revisions: Revisions, *, is_appended: bool = False) -> None:
-        """`is_appended`: the version includes new events, which the application may fold itself."""
-        key = (stream, version, is_appended)
-        with self._lock:
-            merged = dict(self._folds.pop(key, {}))
-            for name, revision in revisions.items():
-                # The application may save the state of either decision.
-                merged[name] = revision if merged.get(name, revision) == revision else None
-            self._folds[key] = merged
-            if len(self._folds) > limits.FOLDS_REMEMBERED:
-                del self._folds[next(iter(self._folds))]
-
-    def find(self, stream: str, version: int) -> Revisions:
-        with self._lock:
-            found = self._folds.get((stream, version, False)) or self._folds.get((stream, version, True))
-        return found or {ALL_TYPES: ""}

@@ -1,7 +1,6 @@
 """Saves and loads snapshots. A decision uses one only if it has the state that its events would give."""
 
 from collections.abc import Awaitable, Callable
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Generic, Protocol
 
@@ -16,8 +15,10 @@ from .errors import IncompleteError, NotFoundError, invalid
 from .events import Snapshot
 from .log import warn_throttled
 from .models import find_lost_value, list_outer_models
-from .revisions import MismatchError, ReadRevisions, RecentFolds, Revisions, UncheckedError
-from .snapshot_record import SnapshotRecord, encode_record
+from .recent import RecentFolds
+from .revisions import MismatchError, ReadRevisions, Revisions, UncheckedError
+from .salt import add_salt
+from .snapshot_record import SnapshotRecord, encode_record, is_plain
 from .states import describe_state, find_change
 from .transport import T
 
@@ -64,6 +65,7 @@ class DecisionSnapshots(Generic[T]):
         """Folds from the latest snapshot or from the first event, and saves a snapshot if one is due."""
         schema_version = check_count("snapshot_schema_version", self.schema_version)
         request = LoadSnapshotRequest(stream_id=self.stream, schema_version=schema_version)
+        self.recent.conversions.set((self.stream, request.schema_version), self.restore)
         snapshot = await load_snapshot(self.caller, request)
         if snapshot is None or _is_blank(snapshot.data):
             folded = await fold(None)
@@ -80,24 +82,11 @@ class DecisionSnapshots(Generic[T]):
 
     async def _fold_with(self, snapshot: Snapshot, fold: Fold[T]) -> Folded[T]:
         record = SnapshotRecord(snapshot.raw.metadata)
-        ignored = f"a snapshot of {self.stream} is ignored"
-        doubt = None
         try:
-            # A foreign snapshot may lack a part of its state, so a checked one replaces it if possible.
-            if not (record.is_foreign and self.every):
-                try:
-                    return await fold(await self._begin(snapshot, record, _refuse_doubt))
-                except UncheckedError as error:
-                    doubt = str(error)
-            with suppress(IncompleteError):
-                folded = await fold(None, whole=True)
-                if doubt:
-                    warn_throttled(ignored, doubt)
-                return folded
-            return await fold(await self._begin(snapshot, record, self._accept_doubt))
+            return await self._fold_if_matching(snapshot, record, fold)
         except MismatchError as error:
             mismatch = str(error)
-        warn_throttled(ignored, mismatch)
+        warn_throttled(f"a snapshot of {self.stream} is ignored", mismatch)
         try:
             return await fold(None)
         except IncompleteError as lack:
@@ -106,11 +95,38 @@ class DecisionSnapshots(Generic[T]):
             lack.add_note("Load it, convert its state, and save it again.")
             raise
 
+    async def _fold_if_matching(self, snapshot: Snapshot, record: SnapshotRecord, fold: Fold[T]) -> Folded[T]:
+        doubt = None
+        # A foreign snapshot may lack a part of its state, so a checked one replaces it if possible.
+        if not (record.is_foreign and self.every):
+            try:
+                continued = await fold(await self._begin(snapshot, record, _refuse_doubt))
+                return await self._verify(snapshot, continued, fold) if record.is_foreign else continued
+            except UncheckedError as error:
+                doubt = str(error)
+        if not (whole := await _fold_whole(fold)):
+            return await fold(await self._begin(snapshot, record, self._accept_doubt))
+        if doubt:
+            warn_throttled(f"a snapshot of {self.stream} is ignored", doubt)
+        return whole
+
+    async def _verify(self, snapshot: Snapshot, continued: Folded[T], fold: Fold[T]) -> Folded[T]:
+        """Compares the result of a foreign snapshot once with that of all events, if they exist."""
+        key = (self.stream, snapshot.version, snapshot.raw.saved_at_us)
+        whole = None if self.recent.verified.get(key) else await _fold_whole(fold)
+        if whole and whole.last != continued.last:
+            return whole
+        if whole and (change := find_change(describe_state(whole.state), describe_state(continued.state))):
+            warn_throttled(f"a snapshot of {self.stream} is ignored", f"its events give another state: {change}")
+        else:
+            self.recent.verified.set(key, True)
+        return whole or continued
+
     def _accept_doubt(self, doubt: str) -> None:
         warn_throttled(f"a snapshot of {self.stream} is used unchecked, because events are missing", doubt)
 
     async def _begin(self, snapshot: Snapshot, record: SnapshotRecord, on_doubt: Callable[[str], None]) -> FoldStart[T]:
-        state = await self._restore(snapshot, record)
+        state = await _restore(self.caller, self.restore, snapshot)
         state_doubt = record.compare(state, snapshot.data, self.upcast)
 
         def check(read: ReadRevisions) -> None:
@@ -118,14 +134,6 @@ class DecisionSnapshots(Generic[T]):
                 on_doubt(doubt)
 
         return FoldStart(state, snapshot.version, record.revisions, check)
-
-    async def _restore(self, snapshot: Snapshot, record: SnapshotRecord) -> T:
-        try:
-            state: T = await self.caller.transport.resolve(self.restore(snapshot))
-            record.complete(state)
-        except Exception as error:
-            raise MismatchError(f"from_snapshot raises {type(error).__name__}: {error}") from error
-        return state
 
     async def _save(self, folded: Folded[T]) -> None:
         try:
@@ -135,8 +143,7 @@ class DecisionSnapshots(Generic[T]):
             if _is_blank(request.data):
                 return
             request.schema_version = self.schema_version
-            saved = snapshots_pb2.Snapshot(**{field.name: value for field, value in request.ListFields()})
-            restored = await self._restore(Snapshot(saved), SnapshotRecord(saved.metadata))
+            restored = await _restore(self.caller, self.restore, _preview(request))
             if change := find_change(describe_state(folded.state), describe_state(restored)):
                 raise ValueError(f"{change}; convert it in from_snapshot")
             request.keep = limits.SNAPSHOTS_KEPT
@@ -150,7 +157,12 @@ def encode_snapshot(
 ) -> SaveSnapshotRequest:
     data = encode_data("state", state, caller.encoder, "a snapshot")
     is_encoded = isinstance(state, bytes | bytearray | memoryview | RawJson | None)
-    metadata = encode_record([] if is_encoded else describe_state(state), data, revisions, upcast)
+    parts = [] if is_encoded or _is_blank(data) else describe_state(state)
+    if parts and not is_plain(parts, data):
+        data = add_salt(data)
+    else:
+        parts = []
+    metadata = encode_record(parts, data, revisions, upcast)
     return SaveSnapshotRequest(
         stream_id=stream, version=version, data=data, content_type=choose_content_type(state), metadata=metadata
     )
@@ -163,6 +175,24 @@ def check_models(caller: Caller, state: object) -> None:
             raise invalid("state", f"has a {type(model).__name__} that differs from its JSON: {change}")
 
 
+async def warn_if_lossy(caller: Caller, recent: RecentFolds, request: SaveSnapshotRequest, state: object) -> None:
+    """Loads a manual snapshot as the stream's latest decision would, or else by the class of a pydantic model."""
+    restore = recent.conversions.get((request.stream_id, request.schema_version))
+    if not restore and (validate := getattr(state, "model_validate_json", None)):
+        restore = lambda snapshot: validate(snapshot.data)  # noqa: E731
+    if not restore or _is_blank(request.data):
+        return
+    restored = state
+    try:
+        restored = await _restore(caller, restore, _preview(request))
+        cause = SnapshotRecord(request.metadata).compare(restored, request.data, upcast=False)
+    except MismatchError as error:
+        cause = str(error)
+    if cause:
+        change = find_change(describe_state(state), describe_state(restored))
+        warn_throttled(f"a snapshot of {request.stream_id} cannot replace its events, so keep them", change or cause)
+
+
 async def load_snapshot(caller: Caller, request: LoadSnapshotRequest) -> Snapshot | None:
     try:
         return Snapshot((await caller.call(request, LoadSnapshotResponse)).snapshot)
@@ -170,6 +200,28 @@ async def load_snapshot(caller: Caller, request: LoadSnapshotRequest) -> Snapsho
         if error.reason in ("SNAPSHOT_NOT_FOUND", "STREAM_NOT_FOUND", "STREAM_DELETED"):
             return None
         raise
+
+
+async def _restore(caller: Caller, restore: Callable[[Snapshot], T], snapshot: Snapshot) -> T:
+    try:
+        state: T = await caller.transport.resolve(restore(snapshot))
+        SnapshotRecord(snapshot.raw.metadata).complete(state, snapshot.data)
+    except Exception as error:
+        raise MismatchError(f"from_snapshot raises {type(error).__name__}: {error}") from error
+    return state
+
+
+def _preview(request: SaveSnapshotRequest) -> Snapshot:
+    return Snapshot(
+        snapshots_pb2.Snapshot(**{it.name: value for it, value in request.ListFields() if it.name != "keep"})
+    )
+
+
+async def _fold_whole(fold: Fold[T]) -> Folded[T] | None:
+    try:
+        return await fold(None, whole=True)
+    except IncompleteError:
+        return None
 
 
 def _refuse_doubt(doubt: str) -> None:

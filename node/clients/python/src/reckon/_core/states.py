@@ -1,19 +1,18 @@
 """Describes all that a program can observe of a state. Two states are equal if their descriptions are."""
 
-import hashlib
-import json
 import sys
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from datetime import date, datetime, time
 from decimal import Decimal
 from enum import Enum
+from functools import cached_property
 from itertools import zip_longest
 from types import FunctionType, MappingProxyType
 from typing import Any
 from uuid import UUID
 
-from . import limits
+from .salt import hash_with
 
 _SCALARS = frozenset({type(None), bool, int, float, str, Decimal, UUID, date})
 _PICKLE_PROTOCOL = 4
@@ -60,16 +59,11 @@ def find_change(state: list[Part], restored: list[Part]) -> str | None:
     return None
 
 
-def digest_state(state: list[Part], data: bytes) -> str | None:
-    """Identifies how a state differs from its JSON, as `type:hash`. None: it does not differ."""
-    plain = describe_state(json.loads(data))
-    if state == plain:
-        return None
-    # An erasure leaves the digest, so a value of the data counts only by its place there.
-    places = {part.text: index for index, part in enumerate(plain)}
-    lines = [(part.path, part.kind.__name__, places.get(part.text, part.text)) for part in state]
-    digits = hashlib.sha256(json.dumps(lines).encode()).hexdigest()
-    return f"{state[0].kind.__name__}:{digits[: limits.STATE_DIGEST_DIGITS]}"
+def digest_state(state: list[Part], data: bytes) -> dict[str, str]:
+    """Hashes the state's own class, the classes of all parts, and the rest."""
+    values = [(part.path, part.kind.__name__ if is_standard(part.kind) else "", part.text) for part in state]
+    classes = [part.kind.__name__ for part in state]
+    return {"root": hash_with(data, classes[0]), "classes": hash_with(data, classes), "values": hash_with(data, values)}
 
 
 def is_standard(kind: type) -> bool:
@@ -129,7 +123,15 @@ def _list_content(value: Any) -> Iterator[tuple[str, object]]:
     if not is_standard(kind):
         attributes: Any = object.__getstate__(value)
         for group in attributes if isinstance(attributes, tuple) else [attributes]:
-            yield from ((f".{name}", item) for name, item in (group or {}).items())
+            yield from ((f".{name}", item) for name, item in (group or {}).items() if not _is_cache(value, name))
+
+
+def _is_cache(owner: object, name: str) -> bool:
+    """In a mutable object, a cached value can become stale later."""
+    method = getattr(type(owner), name, None)
+    if not isinstance(method, cached_property) or not _is_immutable(owner):
+        return False
+    return (method.func(owner) == getattr(owner, name)) is True
 
 
 def _list_native_content(value: Any) -> Iterator[tuple[str, object]]:

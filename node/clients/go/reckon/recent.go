@@ -1,0 +1,83 @@
+package reckon
+
+import (
+	"maps"
+	"reflect"
+	"sync"
+)
+
+// recentFolds is what a client remembers of its latest decisions.
+type recentFolds struct {
+	// lock makes add atomic.
+	lock   sync.Mutex
+	folds  boundedMap[foldKey, revisions]
+	states boundedMap[stateKey, reflect.Type]
+	// verified has the foreign snapshots that need no further comparison with their events.
+	verified boundedMap[snapshotKey, bool]
+}
+
+type stateKey struct {
+	stream        string
+	schemaVersion uint32
+}
+
+type snapshotKey struct {
+	stream             string
+	version, savedAtUs uint64
+}
+
+type foldKey struct {
+	stream  string
+	version uint64
+	// isAppended is true if the version includes new events, which the application may fold itself.
+	isAppended bool
+}
+
+func (f *recentFolds) add(key foldKey, folded revisions) {
+	f.lock.Lock()
+	defer f.lock.Unlock()
+	merged := maps.Clone(folded)
+	for eventType, earlier := range f.folds.get(key) {
+		// The application may save the state of either decision.
+		if revision, isFolded := folded[eventType]; isFolded && !isSameRevision(earlier, revision) {
+			earlier = nil
+		}
+		merged[eventType] = earlier
+	}
+	f.folds.set(key, merged, foldsRemembered)
+}
+
+func (f *recentFolds) find(stream string, version uint64) revisions {
+	for _, isAppended := range []bool{false, true} {
+		if found := f.folds.get(foldKey{stream, version, isAppended}); len(found) > 0 {
+			return found
+		}
+	}
+	return unrecorded()
+}
+
+// boundedMap keeps the entries that were set last.
+type boundedMap[K comparable, V any] struct {
+	lock sync.Mutex
+	// A full newer generation replaces the older one.
+	newer, older map[K]V
+}
+
+func (m *boundedMap[K, V]) get(key K) V {
+	m.lock.Lock()
+	defer m.lock.Unlock()
+	if found, isNew := m.newer[key]; isNew {
+		return found
+	}
+	return m.older[key]
+}
+
+func (m *boundedMap[K, V]) set(key K, value V, generationSize int) {
+	m.lock.Lock()
+	defer m.lock.Unlock()
+	if m.newer == nil || len(m.newer) >= generationSize {
+		m.older = m.newer
+		m.newer = map[K]V{}
+	}
+	m.newer[key] = value
+}

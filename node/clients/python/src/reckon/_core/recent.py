@@ -1,0 +1,56 @@
+"""What a client remembers of its latest decisions."""
+
+import threading
+from collections import OrderedDict
+from collections.abc import Callable
+from typing import Generic, TypeVar
+
+from . import limits
+from .events import Snapshot
+from .revisions import ALL_TYPES, Revisions
+
+K = TypeVar("K")
+V = TypeVar("V")
+
+
+class RecentFolds:
+    def __init__(self) -> None:
+        # By stream and schema version.
+        self.conversions = BoundedMap[tuple[str, int], Callable[[Snapshot], object]](limits.CONVERSIONS_REMEMBERED)
+        # The foreign snapshots that need no further comparison with their events: stream, version and time of the save.
+        self.verified = BoundedMap[tuple[str, int, int], bool](limits.VERIFIED_SNAPSHOTS_REMEMBERED)
+        self._folds = BoundedMap[tuple[str, int, bool], Revisions](limits.FOLDS_REMEMBERED)
+        self._lock = threading.Lock()
+
+    def add(self, stream: str, version: int, revisions: Revisions, *, is_appended: bool = False) -> None:
+        """`is_appended`: the version includes new events, which the application may fold itself."""
+        key = (stream, version, is_appended)
+        with self._lock:
+            merged = dict(self._folds.get(key) or {})
+            for name, revision in revisions.items():
+                # The application may save the state of either decision.
+                merged[name] = revision if merged.get(name, revision) == revision else None
+            self._folds.set(key, merged)
+
+    def find(self, stream: str, version: int) -> Revisions:
+        return self._folds.get((stream, version, False)) or self._folds.get((stream, version, True)) or {ALL_TYPES: ""}
+
+
+class BoundedMap(Generic[K, V]):
+    """Keeps the entries that were set last."""
+
+    def __init__(self, size_max: int) -> None:
+        self._size_max = size_max
+        self._entries: OrderedDict[K, V] = OrderedDict()
+        self._lock = threading.Lock()
+
+    def get(self, key: K) -> V | None:
+        with self._lock:
+            return self._entries.get(key)
+
+    def set(self, key: K, value: V) -> None:
+        with self._lock:
+            self._entries[key] = value
+            self._entries.move_to_end(key)
+            if len(self._entries) > self._size_max:
+                self._entries.popitem(last=False)
