@@ -93,10 +93,8 @@ pub const ERASURE_RETRIES_MAX: usize = 60;
 
 /// Shorter than the default of `deadlock_timeout`: frequent erasures must not keep cancelling autovacuum.
 pub const ANALYZE_LOCK_TIMEOUT: Duration = Duration::from_millis(300);
-/// The pause after a refresh of the statistics is this many times as long as the refresh.
-pub const ANALYZE_PAUSE_FACTOR: u32 = 20;
-/// The longest such pause, and the time after which failing refreshes are reported.
-pub const ANALYZE_DELAY_MAX: Duration = Duration::from_mins(1);
+/// Pause after a refresh of the statistics. The store reports an erasure that is not confirmed within 5 s.
+pub const ANALYZE_PAUSE: Duration = Duration::from_secs(2);
 
 /// Time for a step of a rebuild with several changes, and for a single append, the setup or the switch.
 pub const REPLAY_TIMEOUT: RangeInclusive<Duration> =

@@ -26,6 +26,8 @@ pub enum Cause {
     Rebuilding,
     RebuildFailed,
     TableAbandoned,
+    RowsHidden,
+    StatisticsOutdated,
     TriggerFailed,
     ErasureIncomplete,
     HistoryChanged,
@@ -44,7 +46,14 @@ impl Cause {
     }
 
     pub const fn is_warning(self) -> bool {
-        matches!(self, Self::SetupChanged | Self::Rebuilding | Self::TableAbandoned)
+        matches!(
+            self,
+            Self::SetupChanged
+                | Self::Rebuilding
+                | Self::TableAbandoned
+                | Self::RowsHidden
+                | Self::StatisticsOutdated
+        )
     }
 
     /// As those of `reckon`.

@@ -25,6 +25,7 @@ pub enum Part {
     RebuildRequest,
     Rebuild,
     OldTables,
+    Policies,
     Setup,
 }
 
@@ -32,7 +33,7 @@ pub enum Part {
 pub struct Status {
     /// `None` until the sink has written once, or is on standby.
     saved: RefCell<Option<Checkpoint>>,
-    /// The checkpoint of the eraser up to which the rows show all erasures.
+    /// The checkpoint of the eraser up to which all erasures are complete.
     erased: RefCell<String>,
     problems: RefCell<BTreeMap<Part, Problem>>,
     delivered: IntCounter,
@@ -125,6 +126,8 @@ impl Status {
 
     pub async fn report(&self, store: &Client, subscription: &str) -> Result<(), client::Error> {
         let mut problems: Vec<Problem> = self.problems.borrow().values().cloned().collect();
+        // A warning must not hide a failure, or a rebuild that a user waits for.
+        problems.sort_by_key(|it| it.cause == Cause::StatisticsOutdated);
         problems.dedup_by_key(|problem| problem.cause);
         problems.truncate(REPORTED_PROBLEMS_MAX);
         let problem = problems.split_first().map(|(problem, others)| v1::ReaderProblem {

@@ -87,21 +87,24 @@ impl<'a> Eraser<'a> {
         }))
     }
 
-    /// Tells the store of the erasures that the tables of a rebuild have too.
+    /// Notes the erasures that the tables of a rebuild have too. With current statistics, tells the store of them.
     fn confirm(&mut self) {
         let Some(state) = &self.state else { return };
         match (state.phase, state.pending) {
             (RebuildPhase::Switched | RebuildPhase::Obsolete, _) => {}
             (RebuildPhase::None, _) | (_, None) => {
                 self.unconfirmed = None;
-                self.sink.status.confirm_erasures(self.listed.clone());
+                self.sink.cleared.replace(self.listed.clone());
             }
             (_, Some((first, last))) => {
                 if let Some((checkpoint, _)) = self.unconfirmed.take_if(|(_, turn)| *turn < first) {
-                    self.sink.status.confirm_erasures(checkpoint);
+                    self.sink.cleared.replace(checkpoint);
                 }
                 self.unconfirmed.get_or_insert_with(|| (self.listed.clone(), last));
             }
+        }
+        if state.unanalyzed.is_none() {
+            self.sink.status.confirm_erasures(self.sink.cleared.borrow().clone());
         }
     }
 

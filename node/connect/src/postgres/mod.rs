@@ -66,6 +66,8 @@ struct Sink<'a> {
     unseen_max: Cell<Duration>,
     /// The eraser or a rebuild has ended the transaction of the writer.
     is_preempted: Cell<bool>,
+    /// The checkpoint of the eraser up to which the rows show all erasures. The statistics may be older.
+    cleared: RefCell<String>,
     failed_erasure: Notify,
     running_rebuild: Notify,
     outdated_statistics: Notify,
@@ -144,6 +146,7 @@ pub async fn run(
         prefetcher: Prefetcher::default(),
         unseen_max: Cell::new(UNSEEN_TIME_FIRST),
         is_preempted: Cell::new(false),
+        cleared: RefCell::default(),
         failed_erasure: Notify::new(),
         running_rebuild: Notify::new(),
         outdated_statistics: Notify::new(),

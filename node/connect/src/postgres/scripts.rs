@@ -8,6 +8,19 @@ use super::database::Database;
 use super::encoder::COLUMNS;
 use crate::limits::SWITCH_LOCK_TIME_MAX;
 
+/// Whether the row `t` of `pg_class` belongs to the read model; the schema may also have tables of an application.
+/// Without a record of its creation, only the text of the functions shows that they write to a table.
+const IS_FILLED: &str = "EXISTS (
+    SELECT FROM pg_class root
+    WHERE root.oid = coalesce(pg_partition_root(t.oid), t.oid) AND root.relnamespace = to_regnamespace('{schema}')
+      AND (root.relname = 'events'
+        OR format('table %I', root.relname) = ANY((SELECT setup_objects FROM {schema}.reckon_state LIMIT 1)::text[])
+        OR pg_has_role(root.relowner, 'USAGE') AND lower(root.relname) = ANY(ARRAY(
+          SELECT lower((regexp_matches(prosrc, '{written_table}', 'gi'))[2]) FROM pg_proc
+          WHERE pronamespace = to_regnamespace('{schema}') AND NOT proname ^@ 'reckon_'))))";
+/// Finds the schema and the name of a table that a function writes to.
+const WRITTEN_TABLE: &str = r#"\m(?:(?:INSERT|MERGE)\s+INTO|UPDATE)\s+(?:"?(\w+)"?\.)?"?(\w+)"#;
+
 impl Database {
     pub async fn run_script(&self, script: &str) -> Result<(), Error> {
         self.client.batch_execute(&self.expand(script)).await
@@ -23,6 +36,8 @@ impl Database {
         script
             .replace("{replayed_columns}", &replayed.join(", "))
             .replace("{columns}", COLUMNS)
+            .replace("{is_filled}", IS_FILLED)
+            .replace("{written_table}", WRITTEN_TABLE)
             .replace("{clear}", CLEAR)
             .replace("{is_readable}", IS_READABLE)
             .replace("{switch_lock_ms}", &SWITCH_LOCK_TIME_MAX.as_millis().to_string())

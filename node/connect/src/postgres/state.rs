@@ -15,6 +15,8 @@ pub struct SchemaState {
     /// The state of the erasures, if the statistics are older.
     pub unanalyzed: Option<String>,
     pub abandoned_tables: Option<String>,
+    /// The tables whose policies can hide rows from the triggers.
+    pub restricted_tables: Option<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,8 +42,20 @@ const READ: &str = "
       (SELECT nullif(concat_ws(' ', erasures, c.tableoid, count(*), sum(has_data::int)), analyzed)
        FROM {schema}.erased_keys WHERE failure IS NOT NULL HAVING EXISTS (TABLE {schema}.erased_keys)) AS unanalyzed,
       (SELECT string_agg(name, ', ') FROM unnest(abandoned_tables) AS name WHERE EXISTS (
-         SELECT FROM pg_class WHERE format('%s.%I', relnamespace::regnamespace, relname) = name)) AS abandoned
+         SELECT FROM pg_class WHERE format('%s.%I', relnamespace::regnamespace, relname) = name)) AS abandoned,
+      EXISTS (SELECT FROM pg_class WHERE relrowsecurity AND relnamespace = to_regnamespace('{schema}')
+              AND row_security_active(oid)) AS has_policies
     FROM {schema}.checkpoint c, {schema}.reckon_state LIMIT 1";
+
+/// A trigger needs all rows for `SELECT`, `UPDATE` and `DELETE`.
+const RESTRICTED_TABLES: &str = "
+    WITH t AS MATERIALIZED (SELECT oid, relname FROM pg_class WHERE relrowsecurity AND row_security_active(oid))
+    SELECT string_agg(quote_ident(relname), ', ' ORDER BY relname) FROM t WHERE {is_filled} AND EXISTS (
+      SELECT FROM unnest(ARRAY['r', 'w', 'd']) AS command WHERE (
+        SELECT bool_or(polpermissive AND is_open) AND bool_and(polpermissive OR is_open)
+        FROM pg_policy, LATERAL (SELECT pg_get_expr(polqual, polrelid) = 'true' AS is_open) AS condition
+        WHERE polrelid = t.oid AND polcmd::text IN ('*', command)
+          AND EXISTS (SELECT FROM unnest(polroles) AS id WHERE id = 0 OR pg_has_role(id, 'USAGE'))) IS NOT TRUE)";
 
 impl SchemaState {
     pub async fn read(database: &Database) -> Result<Self, Problem> {
@@ -59,6 +73,15 @@ impl SchemaState {
             (Some(_), 2) if has_source => RebuildPhase::Replaying,
             _ => RebuildPhase::Obsolete,
         };
+        let restricted_tables = if row.try_get("has_policies")? {
+            database
+                .client
+                .query_typed_one(&database.expand(RESTRICTED_TABLES), &[])
+                .await?
+                .try_get(0)?
+        } else {
+            None
+        };
         Ok(Self {
             setup_digest: row.try_get("setup_digest")?,
             phase,
@@ -67,6 +90,7 @@ impl SchemaState {
             pending: Option::zip(row.try_get("first_turn")?, row.try_get("last_turn")?),
             unanalyzed: row.try_get("unanalyzed")?,
             abandoned_tables: row.try_get("abandoned")?,
+            restricted_tables,
         })
     }
 

@@ -4,7 +4,8 @@ use std::convert::Infallible;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
-use tokio_postgres::types::Type;
+use tokio_postgres::error::SqlState;
+use tokio_postgres::types::{Oid, Type};
 
 use super::Sink;
 use super::database::Database;
@@ -12,37 +13,61 @@ use super::errors::without_data;
 use super::lock::Role;
 use super::state::{RebuildPhase, SchemaState};
 use super::watchdog::Work;
-use crate::limits::{ANALYZE_DELAY_MAX, ANALYZE_LOCK_TIMEOUT, ANALYZE_PAUSE_FACTOR, RETRY_PAUSE};
+use crate::limits::{ANALYZE_LOCK_TIMEOUT, ANALYZE_PAUSE};
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
 
+/// The switch of a rebuild changes the names of tables, but not their ids.
 const TABLES: &str = "
-    SELECT format('%I.%I', schemaname, tablename) FROM pg_tables, (TABLE {schema}.reckon_state LIMIT 1) AS state
-    WHERE tablename NOT IN ('checkpoint', 'erased_keys') AND (schemaname = '{next}' OR schemaname = '{name}'
-      AND (tablename = 'events' OR format('table %I', tablename) = ANY(setup_objects)))";
+    SELECT t.oid, format('%s.%I', relnamespace::regnamespace, relname) FROM pg_class t
+    WHERE relkind IN ('r', 'p') AND relname NOT IN ('checkpoint', 'erased_keys')
+      AND (relnamespace = to_regnamespace('{next}') OR {is_filled})";
+const IS_IN_MAINTENANCE: &str = "EXISTS (
+    SELECT FROM pg_locks JOIN pg_stat_activity USING (pid)
+    WHERE granted AND datname = current_database()
+      AND relation IN (SELECT $1::oid UNION SELECT relid FROM pg_partition_tree($1::oid))
+      AND (application_name = 'reckon-connect Rebuild' OR pid IN (
+        SELECT pid FROM pg_stat_progress_vacuum UNION SELECT pid FROM pg_stat_progress_analyze
+        UNION SELECT pid FROM pg_stat_progress_create_index)))";
 
 /// Runs whenever the eraser finds the statistics outdated.
 pub async fn keep_refreshing(sink: &Sink<'_>) -> Infallible {
-    let mut failing_since = None;
     loop {
-        if failing_since.is_none() {
-            sink.outdated_statistics.notified().await;
+        sink.outdated_statistics.notified().await;
+        if refresh(sink, ANALYZE_LOCK_TIMEOUT).await.is_err() {
+            retry_refresh(sink).await;
         }
-        let started = Instant::now();
-        let problem = refresh(sink, ANALYZE_LOCK_TIMEOUT).await.err();
-        failing_since = problem.as_ref().map(|_| failing_since.unwrap_or(started));
-        let is_lasting = failing_since.is_some_and(|it: Instant| it.elapsed() >= ANALYZE_DELAY_MAX);
-        sink.status.set_problem(Part::Statistics, problem.filter(|_| is_lasting));
-        sleep(
-            (started.elapsed() * ANALYZE_PAUSE_FACTOR).clamp(*RETRY_PAUSE.end(), ANALYZE_DELAY_MAX),
-        )
-        .await;
+        sleep(ANALYZE_PAUSE).await;
     }
 }
 
+/// Confirms the erasures that the rows have shown before the refresh.
 pub async fn refresh(sink: &Sink<'_>, lock_timeout: Duration) -> Result<(), Problem> {
+    let cleared = sink.cleared.borrow().clone();
     let database = sink.connect().await?;
-    sink.watch(&database, Work::Background, analyze_tables(&database, lock_timeout)).await
+    sink.watch(&database, Work::Background, analyze_tables(&database, lock_timeout)).await?;
+    sink.status.confirm_erasures(cleared);
+    sink.status.set_problem(Part::Statistics, None);
+    Ok(())
+}
+
+async fn retry_refresh(sink: &Sink<'_>) {
+    let mut failing_since = Instant::now();
+    loop {
+        sleep(ANALYZE_PAUSE).await;
+        let cleared = sink.cleared.borrow().clone();
+        let Err(problem) = refresh(sink, ANALYZE_LOCK_TIMEOUT).await else { return };
+        if problem.cause == Cause::StatisticsOutdated {
+            failing_since = Instant::now();
+            // A vacuum can take hours, and is no stall. Only a sink that keeps running can keep warning instead.
+            if !sink.options.until_caught_up {
+                sink.status.confirm_erasures(cleared);
+            }
+        } else if failing_since.elapsed() < sink.options.slow_after() {
+            continue;
+        }
+        sink.status.set_problem(Part::Statistics, Some(problem));
+    }
 }
 
 async fn analyze_tables(database: &Database, lock_timeout: Duration) -> Result<(), Problem> {
@@ -57,21 +82,33 @@ async fn analyze_tables(database: &Database, lock_timeout: Duration) -> Result<(
         database.begin_statements(Role::Statistics),
         lock_timeout.as_millis()
     );
-    let analyze = format!(
-        "SELECT {schema}.reckon_analyze(id) FROM to_regclass($1) AS id WHERE id IS NOT NULL"
-    );
-    let mut outcome = Ok(());
-    for table in database.for_keys(&database.expand(TABLES), &[]).await? {
+    let analyze = format!("SELECT {schema}.reckon_analyze(oid) FROM pg_class WHERE oid = $1");
+    let mut problems = Vec::new();
+    client.batch_execute(&begin).await?;
+    let tables = client.query_typed(&database.expand(TABLES), &[]).await?;
+    client.batch_execute("COMMIT").await?;
+    for table in tables {
+        let id: Oid = table.try_get(0)?;
         client.batch_execute(&begin).await?;
-        let analyzed = client.execute_typed(&analyze, &[(&table, Type::TEXT)]).await;
+        let analyzed = client.execute_typed(&analyze, &[(&id, Type::OID)]).await;
         client.batch_execute("COMMIT").await.map_err(without_data)?;
-        if let Err(error) = analyzed {
-            let cause = without_data(error).message;
-            outcome = Err(Cause::ErasureIncomplete
-                .with(format!("the statistics of {table} may still have erased data: {cause}")));
-        }
+        let Err(error) = analyzed else { continue };
+        let name: &str = table.try_get(1)?;
+        let risk = format!("the statistics of {name} may still have erased data");
+        let is_locked = error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE);
+        problems.push(
+            if is_locked && database.is_true(IS_IN_MAINTENANCE, &id.to_string()).await? {
+                Cause::StatisticsOutdated.with(format!(
+                    "{risk} until a running VACUUM, ANALYZE, CREATE INDEX or rebuild ends"
+                ))
+            } else {
+                Cause::ErasureIncomplete.with(format!("{risk}: {}", without_data(error).message))
+            },
+        );
     }
-    outcome?;
+    if let Some(problem) = problems.into_iter().min_by_key(|it| it.cause.is_warning()) {
+        return Err(problem);
+    }
     // Otherwise the tables of a rebuild may have had the data still.
     if pending.is_none() || phase == RebuildPhase::None {
         let record = format!("UPDATE {schema}.reckon_state SET analyzed = $1");

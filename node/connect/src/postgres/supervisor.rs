@@ -21,6 +21,13 @@ impl Sink<'_> {
             ))
         });
         self.status.set_problem(Part::OldTables, abandoned);
+        let hidden = state.restricted_tables.as_ref().map(|tables| {
+            Cause::RowsHidden.with(format!(
+                "row security of {tables} applies to the sink, so its triggers can miss rows in an erasure or removal; \
+                 add a policy USING (true) for its role to the setup, and rebuild"
+            ))
+        });
+        self.status.set_problem(Part::Policies, hidden);
     }
 
     fn compare_setup(&self, state: &SchemaState) {

@@ -2,7 +2,7 @@
 
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::{Fixture, SLEEPING, WAIT, append, assert_fails, at_commit, event, trigger};
+use super::{Fixture, PROCEED, SLEEPING, WAIT, append, assert_fails, at_commit, event, trigger};
 
 #[tokio::test]
 async fn skipped_or_undone_change_stops_the_sink() {
@@ -113,6 +113,103 @@ async fn statistics_lose_erased_values() {
     fixture.catch_up("all").await.unwrap();
     assert_eq!(database.query(&count("Bob")).await, "0");
     fixture.assert_equals_export(&fixture.store).await;
+}
+
+#[tokio::test]
+async fn statistics_of_later_tables_lose_erased_values() {
+    let setup = "CREATE TABLE names (name text) PARTITION BY LIST (name)";
+    let Some(fixture) = Fixture::start(1, setup).await else { return };
+    let database = &fixture.database;
+    fixture.reckon("append user-1 --type A --data 1");
+    fixture.catch_up("all").await.unwrap();
+    let clear =
+        trigger("clear", "UPDATE", "UPDATE names SET name = NULL; UPDATE later SET name = NULL");
+    // Autovacuum analyzes only the partitions, too.
+    database.query(&format!(
+        "SET search_path = model; CREATE TABLE part PARTITION OF names DEFAULT; INSERT INTO names VALUES ('Ada'), ('Ada');
+         CREATE TABLE later AS TABLE names; CREATE TABLE unrelated AS TABLE names; ANALYZE part, later, unrelated;
+         UPDATE unrelated SET name = NULL; {clear}"
+    )).await;
+    fixture.reckon("erase --stream user-1 --yes");
+    fixture.catch_up("all").await.unwrap();
+    let sampled = "SELECT tablename FROM pg_stats WHERE most_common_vals::text = '{Ada}'";
+    assert_eq!(database.query(sampled).await, "unrelated");
+}
+
+#[tokio::test]
+async fn statistics_of_emptied_partitions_lose_values() {
+    let setup = "CREATE TABLE kinds (id int PRIMARY KEY); INSERT INTO kinds VALUES (7);
+        CREATE TABLE names (name text, kind int NOT NULL REFERENCES kinds, age int NOT NULL CHECK (age > 0)) PARTITION BY HASH (name);
+        CREATE TABLE even PARTITION OF names FOR VALUES WITH (MODULUS 2, REMAINDER 0);
+        CREATE TABLE odd PARTITION OF names FOR VALUES WITH (MODULUS 2, REMAINDER 1);
+        INSERT INTO names SELECT 'Ada' || n, 7, n FROM generate_series(1, 20) AS n; ANALYZE names; DELETE FROM names";
+    let Some(fixture) = Fixture::start(1, setup).await else { return };
+    append(&fixture.store.connect(), &["user-1", "user-2"], &[event("1")]).await;
+    fixture.catch_up("all").await.unwrap();
+    let sampled = "SELECT count(*), (SELECT count(*) FROM model.names) FROM pg_stats s WHERE schemaname = 'model' AND s::text ~ 'Ada'";
+    assert_eq!(fixture.database.query(sampled).await, "3|0");
+    for stream in ["user-1", "user-2"] {
+        fixture.reckon(&format!("erase --stream {stream} --yes"));
+        fixture.catch_up("all").await.unwrap();
+        assert_eq!(fixture.database.query(sampled).await, "0|0");
+    }
+}
+
+#[tokio::test]
+async fn outdated_statistics_are_owed_or_warned_of() {
+    let setup = format!(
+        "CREATE TABLE proceed (); CREATE TABLE names AS SELECT 1 AS id;
+         CREATE FUNCTION wait() RETURNS int LANGUAGE plpgsql AS $$ BEGIN {WAIT}; RETURN 1; END $$;
+         CREATE FUNCTION slow(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN model.wait(); END'"
+    );
+    let check = async |obstacle: &str, reason: &str, is_owed: bool| {
+        let Some(fixture) = Fixture::start(1, &setup).await else { return };
+        let database = &fixture.database;
+        fixture.reckon("append user-1 --type A --data 1");
+        fixture.catch_up("all").await.unwrap();
+        let erasing = async {
+            database.wait_for(SLEEPING, "1").await;
+            fixture.reckon("erase --stream user-1 --yes");
+            fixture
+                .wait_for_health("the erasure is owed", |it| it.reason.contains("not confirmed"))
+                .await;
+            let _sink = fixture.start_sink_with("all --slow-after-seconds 2");
+            let health = fixture.wait_for_health(reason, |it| {
+                it.reader_problem.as_ref().is_some_and(|it| it.reason == reason)
+                    && it.reason.contains("not confirmed") == is_owed
+            });
+            assert_eq!(health.await.stalled, is_owed);
+            database.query(PROCEED).await;
+            fixture
+                .wait_for_health("the erasure is complete", |it| {
+                    it.reason.is_empty() && it.reader_problem.is_none()
+                })
+                .await;
+        };
+        tokio::join!(database.query(obstacle), erasing);
+    };
+    tokio::join!(
+        check("LOCK model.names IN SHARE MODE; SELECT model.wait()", "ErasureIncomplete", true),
+        check("CREATE INDEX ON model.names (model.slow(id))", "StatisticsOutdated", false)
+    );
+}
+
+#[tokio::test]
+async fn policy_that_hides_derived_rows_is_reported() {
+    let setup =
+        "CREATE TABLE names (tenant text); CREATE POLICY tenant ON names USING (tenant = 'a')";
+    let Some(fixture) = Fixture::start(1, setup).await else { return };
+    fixture.catch_up("all").await.unwrap();
+    for (change, is_reported) in [
+        ("ALTER TABLE model.names ENABLE ROW LEVEL SECURITY", false),
+        ("ALTER TABLE model.names FORCE ROW LEVEL SECURITY", true),
+        ("CREATE POLICY other ON model.names TO pg_monitor USING (true)", true),
+        ("CREATE POLICY sink ON model.names TO app USING (true)", false),
+        ("CREATE POLICY kept ON model.names AS RESTRICTIVE FOR DELETE USING (false)", true),
+    ] {
+        fixture.database.query(change).await;
+        assert_eq!(fixture.read_log("all").await.contains("RowsHidden"), is_reported, "{change}");
+    }
 }
 
 #[tokio::test]

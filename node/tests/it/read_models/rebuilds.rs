@@ -198,6 +198,22 @@ async fn failed_rebuild_names_cause_and_changes_nothing() {
 }
 
 #[tokio::test]
+async fn rebuild_without_record_of_setup_loses_nothing() {
+    let Some(fixture) = start_filled("").await else { return };
+    let by_hand = "ALTER TABLE totals ADD note text, ADD CONSTRAINT positive CHECK (total > 0);
+        CREATE INDEX mine ON events (type); CREATE TRIGGER audit AFTER TRUNCATE ON totals EXECUTE FUNCTION fold()";
+    let forget = "SET search_path = model; UPDATE reckon_state SET setup_objects = NULL";
+    fixture.database.query(&format!("{forget}; {by_hand}")).await;
+    fixture.write("setup.sql", &totals(100, "NULL"));
+    assert_fails(
+        fixture.catch_up(REBUILD).await,
+        &["totals.note", "constraint positive", "index mine", "trigger audit"],
+    );
+    fixture.write("setup.sql", &(totals(100, "NULL") + by_hand));
+    fixture.catch_up(REBUILD).await.unwrap();
+}
+
+#[tokio::test]
 async fn rebuild_mends_stopped_sink_of_first_version() {
     let more = "CREATE TABLE obsolete (); CREATE EXTENSION citext SCHEMA model;
         ALTER TABLE events ADD CHECK (stream <> 'user-1' OR data IS NOT NULL), ADD CHECK (type <> 'Refused')";

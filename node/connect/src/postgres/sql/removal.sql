@@ -36,13 +36,19 @@ END $$;
 CREATE FUNCTION {schema}.reckon_analyze_empty(target regclass) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
     enabling text := {schema}.reckon_suspend(target);
+    family oid[] := target::oid || ARRAY(SELECT relid::oid FROM pg_partition_ancestors(target));
+    member regclass;
+    is_alone boolean;
     placeholder tid;
     key record;
 BEGIN
     -- The check of a deferred foreign key skips a row that is deleted by then.
-    FOR key IN SELECT conname FROM pg_constraint WHERE conrelid = target AND contype = 'f' AND NOT condeferrable LOOP
-        EXECUTE format('ALTER TABLE %s ALTER CONSTRAINT %I DEFERRABLE', target, key.conname);
-        enabling := enabling || format('ALTER TABLE %s ALTER CONSTRAINT %I NOT DEFERRABLE;', target, key.conname);
+    FOR key IN
+        SELECT conrelid::regclass AS owner, conname FROM pg_constraint
+        WHERE conrelid = ANY(family) AND contype = 'f' AND conparentid = 0 AND NOT condeferrable
+    LOOP
+        EXECUTE format('ALTER TABLE %s ALTER CONSTRAINT %I DEFERRABLE', key.owner, key.conname);
+        enabling := enabling || format('ALTER TABLE %s ALTER CONSTRAINT %I NOT DEFERRABLE;', key.owner, key.conname);
     END LOOP;
     FOR key IN SELECT oid, conname FROM pg_constraint WHERE conrelid = target AND contype = 'c' AND coninhcount = 0 LOOP
         enabling := enabling || format('ALTER TABLE %s ADD CONSTRAINT %I %s;', target, key.conname, pg_get_constraintdef(key.oid));
@@ -52,15 +58,27 @@ BEGIN
     EXECUTE (
         SELECT format('INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE VALUES (%s) RETURNING ctid',
             target, string_agg(quote_ident(attname), ', '), string_agg(quote_nullable(CASE
+                -- An earlier value fits the bounds and inherited checks of a partition. A sample of one row keeps none.
+                WHEN attnum IN (SELECT unnest(conkey) FROM pg_constraint WHERE conrelid = target AND contype = 'c')
+                  OR pg_get_partition_constraintdef(target) ~ ('\m' || attname || '\M') THEN (
+                    SELECT (coalesce(most_common_vals::text, histogram_bounds::text)::text[])[1]
+                    FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+                    JOIN pg_stats s ON (schemaname, tablename, s.attname) = (nspname, relname, a.attname) WHERE c.oid = target LIMIT 1)
                 WHEN NOT attnotnull THEN NULL
                 WHEN typcategory = 'A' THEN '{}'
                 WHEN typcategory = 'D' THEN 'now'
                 WHEN typcategory = 'E' THEN (SELECT min(enumlabel::text) FROM pg_enum WHERE enumtypid = t.oid)
+                WHEN typname = 'tsvector' THEN ''
                 WHEN typname = 'uuid' THEN gen_random_uuid()::text
                 ELSE '0' END), ', '))
-        FROM pg_attribute JOIN pg_type t ON t.oid = atttypid WHERE attrelid = target AND attnum > 0 AND attgenerated = ''
+        FROM pg_attribute a JOIN pg_type t ON t.oid = atttypid WHERE attrelid = target AND attnum > 0 AND attgenerated = ''
     ) INTO placeholder;
-    EXECUTE format('ANALYZE %s', target);
+    FOR member IN SELECT DISTINCT unnest(family) LOOP
+        EXECUTE format('SELECT NOT EXISTS (SELECT FROM %s OFFSET 1)', member) INTO is_alone;
+        IF is_alone OR member = target THEN
+            EXECUTE format('ANALYZE %s', member);
+        END IF;
+    END LOOP;
     EXECUTE format('DELETE FROM ONLY %s WHERE ctid = $1', target) USING placeholder;
     SET CONSTRAINTS ALL IMMEDIATE;
     EXECUTE enabling;
@@ -69,18 +87,20 @@ END $$;
 -- Replaces the sampled values of a table, of its indexes and of its extended statistics.
 CREATE FUNCTION {schema}.reckon_analyze(target regclass) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
+    relations oid[];
     sampled text[];
     disabled text[];
     command text;
-    is_empty boolean;
+    needs_placeholder boolean;
     stale record;
 BEGIN
     -- A running `ANALYZE` may have sampled the erased rows.
     EXECUTE format('LOCK ONLY %s IN SHARE UPDATE EXCLUSIVE MODE', target);
+    relations := target::oid || ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = target);
     sampled := ARRAY(
         SELECT c.oid || ' ' || attname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
         JOIN pg_stats ON (schemaname, tablename) = (nspname, relname)
-        WHERE c.oid = ANY(target::oid || ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = target)));
+        WHERE c.oid = ANY(relations));
     IF sampled = '{}' AND NOT row_security_active(target) THEN
         RETURN;
     END IF;
@@ -95,8 +115,13 @@ BEGIN
         EXECUTE command || ' SET STATISTICS 1';
     END LOOP;
     EXECUTE format('ANALYZE %s', target);
-    SELECT reltuples = 0 AND relkind = 'r' AND NOT relispartition INTO is_empty FROM pg_class WHERE oid = target;
-    IF is_empty THEN
+    -- The placeholder can wait for readers, so a table gets it only if values may be left.
+    SELECT reltuples = 0 AND relkind = 'r' AND (EXISTS (
+        SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_stats ON (schemaname, tablename) = (nspname, relname)
+        WHERE c.oid = ANY(relations) AND num_nonnulls(most_common_vals, histogram_bounds, most_common_elems) > 0
+    ) OR NOT relispartition AND (row_security_active(target) OR EXISTS (SELECT FROM pg_statistic_ext WHERE stxrelid = target)))
+    INTO needs_placeholder FROM pg_class WHERE oid = target;
+    IF needs_placeholder THEN
         BEGIN
             PERFORM {schema}.reckon_analyze_empty(target);
         EXCEPTION WHEN integrity_constraint_violation OR data_exception OR insufficient_privilege THEN

@@ -114,10 +114,10 @@ END $$;
 
 -- Refuses to lose what a user has added, or what the new setup still needs.
 CREATE FUNCTION {work}.reckon_check_losses(pairs {work}.reckon_pair[]) RETURNS void LANGUAGE sql AS $$
-    SELECT {work}.reckon_refuse('no setup has created %s, which the new tables lack; add each to the setup, or drop it', ARRAY(
+    SELECT {work}.reckon_refuse('the new tables lack %s, which no recorded setup has created; add each to the setup, or drop it', ARRAY(
         SELECT name FROM {schema}.reckon_objects('{schema}'), {schema}.reckon_state
         WHERE parent IN (SELECT objid FROM unnest(pairs) WHERE successor IS NOT NULL)
-          AND coalesce(name <> ALL(setup_objects), name ~ '^(policy|row security|publication|table column events\.)')
+          AND (name = ANY(setup_objects)) IS NOT TRUE
         EXCEPT SELECT name FROM {schema}.reckon_objects('{next}') ORDER BY 1));
     SELECT {work}.reckon_refuse('row security applies to the sink on %s; remove FORCE', ARRAY(
         SELECT name FROM unnest('{events,checkpoint,erased_keys}'::text[]) AS name WHERE row_security_active('{next}.' || name)));
@@ -131,7 +131,7 @@ $$;
 -- The tables that stay although the old functions write to them. The catalog has no record of that, only their text.
 CREATE FUNCTION {work}.reckon_abandoned(pairs {work}.reckon_pair[]) RETURNS SETOF text LANGUAGE sql AS $$
     SELECT DISTINCT c.oid::regclass::text
-    FROM pg_proc p, regexp_matches(prosrc, '\m(?:(?:INSERT|MERGE)\s+INTO|UPDATE)\s+(?:"?(\w+)"?\.)?"?(\w+)', 'gi') AS written,
+    FROM pg_proc p, regexp_matches(prosrc, '{written_table}', 'gi') AS written,
     LATERAL (
         SELECT c.oid FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
         WHERE lower(relname) = lower(written[2]) AND coalesce(lower(nspname) = lower(written[1]), nspname IN ('{name}', 'public'))
