@@ -206,15 +206,15 @@ impl<'a> Eraser<'a> {
 pub async fn finish(sink: &Sink<'_>) -> Result<(), Problem> {
     let mut eraser = Eraser::new(sink);
     loop {
-        let erased = eraser.catch_up().await;
-        let Some(state) = &eraser.state else { return erased };
+        let outcome = eraser.catch_up().await;
+        let Some(state) = &eraser.state else { return outcome };
         if state.phase != RebuildPhase::None {
             Rebuilder::new(sink).finish().await?;
-        } else if erased.is_ok() || !retry_failures(sink, *ERASURE_RETRY_TIMEOUT.end()).await? {
+        } else if outcome.is_ok() || !retry_failures(sink, *ERASURE_RETRY_TIMEOUT.end()).await? {
             if state.unanalyzed.is_none() {
-                return erased;
+                return outcome;
             }
-            return erased.and(statistics::refresh(sink, DATABASE_TIMEOUT).await);
+            return outcome.and(statistics::refresh(sink, DATABASE_TIMEOUT).await);
         }
     }
 }

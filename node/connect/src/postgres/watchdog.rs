@@ -85,7 +85,7 @@ impl Sink<'_> {
             match delay {
                 None => started = Instant::now(),
                 Some(delay) if started.elapsed() >= self.options.slow_after() => {
-                    self.report_delay(work, &delay)
+                    self.report_delay(work, &delay);
                 }
                 Some(_) => {}
             }

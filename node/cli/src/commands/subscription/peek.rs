@@ -115,8 +115,8 @@ impl Peek {
         let mut last = None;
         while printed < self.limit {
             let next = tokio::time::timeout(client.options().deadline, changes.try_next());
-            let Ok(changed) = next.await else { return Err(self.explain_timeout(client).await) };
-            let Some(Changed::Opened(batch) | Changed::Batch(batch)) = changed? else { break };
+            let Ok(answer) = next.await else { return Err(self.explain_timeout(client).await) };
+            let Some(Changed::Opened(batch) | Changed::Batch(batch)) = answer? else { break };
             notices.extend(
                 batch.incomplete.then_some("some selected events are removed, and not held"),
             );

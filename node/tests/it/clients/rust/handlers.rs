@@ -94,10 +94,14 @@ impl Steps {
             "circular" => Settlement::retry(Settlement::explain(&Broken::Circular)),
             "foreign" => std::panic::panic_any(7),
             "deferred" => tokio::spawn(async { Err::<(), _>("no route") }).await.into_settlement(),
-            "slow" => sleep(Duration::from_millis(3500)).await.into_settlement(),
+            "slow" => {
+                sleep(Duration::from_millis(3500)).await;
+                Settlement::Ack
+            }
             "tuning" => {
                 self.update(&["ackTimeoutMs=60000"]).await.unwrap();
-                sleep(Duration::from_millis(2500)).await.into_settlement()
+                sleep(Duration::from_millis(2500)).await;
+                Settlement::Ack
             }
             _ => return None,
         })
