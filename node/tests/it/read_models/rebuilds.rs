@@ -201,13 +201,23 @@ async fn failed_rebuild_names_cause_and_changes_nothing() {
 async fn rebuild_without_record_of_setup_loses_nothing() {
     let Some(fixture) = start_filled("").await else { return };
     let by_hand = "ALTER TABLE totals ADD note text, ADD CONSTRAINT positive CHECK (total > 0);
+        ALTER TABLE totals ALTER note SET DEFAULT 1, ALTER total SET NOT NULL, REPLICA IDENTITY FULL, SET (fillfactor = 70);
         CREATE INDEX mine ON events (type); CREATE TRIGGER audit AFTER TRUNCATE ON totals EXECUTE FUNCTION fold()";
     let forget = "SET search_path = model; UPDATE reckon_state SET setup_objects = NULL";
     fixture.database.query(&format!("{forget}; {by_hand}")).await;
     fixture.write("setup.sql", &totals(100, "NULL"));
     assert_fails(
         fixture.catch_up(REBUILD).await,
-        &["totals.note", "constraint positive", "index mine", "trigger audit"],
+        &[
+            "totals.note",
+            "constraint positive",
+            "index mine",
+            "trigger audit",
+            "default value for totals.note",
+            "NOT NULL of table column totals.total",
+            "replica identity",
+            "fillfactor=70",
+        ],
     );
     fixture.write("setup.sql", &(totals(100, "NULL") + by_hand));
     fixture.catch_up(REBUILD).await.unwrap();

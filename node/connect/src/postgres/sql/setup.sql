@@ -10,20 +10,25 @@ RETURNS TABLE (classid oid, objid oid, parent oid, created_by xid, name text) LA
           AND d.classid <> 'pg_extension'::regclass
           AND NOT EXISTS (SELECT FROM pg_depend e WHERE (e.classid, e.objid, e.deptype) = (d.classid, d.objid, 'e'))
     ), tables AS (
-        SELECT c.oid, relkind, relrowsecurity FROM whole JOIN pg_class c ON c.oid = objid
+        SELECT c.oid, relkind, relrowsecurity, relreplident, reloptions FROM whole JOIN pg_class c ON c.oid = objid
         WHERE classid = 'pg_class'::regclass AND NOT relispartition
     ), listed (classid, objid, objsubid, parent, created_by, prefix) AS (
         SELECT classid, objid, 0, NULL::oid, xmin, '' FROM whole
         UNION
         SELECT classid, objid, 0, t.oid, d.xmin, '' FROM tables t JOIN pg_depend d ON refobjid = t.oid
-        WHERE refclassid = 'pg_class'::regclass AND deptype = 'a' AND classid <> 'pg_attrdef'::regclass
+        WHERE refclassid = 'pg_class'::regclass AND deptype = 'a'
           AND NOT EXISTS (SELECT FROM pg_class WHERE (tableoid, oid) = (classid, objid) AND relkind NOT IN ('i', 'I'))
           AND NOT EXISTS (SELECT FROM pg_constraint WHERE (tableoid, oid) = (classid, objid) AND contype = 'n')
         UNION
-        SELECT 'pg_class'::regclass::oid, t.oid, attnum, t.oid, a.xmin, '' FROM tables t JOIN pg_attribute a ON attrelid = t.oid
+        SELECT 'pg_class'::regclass::oid, t.oid, attnum, t.oid, a.xmin, prefix FROM tables t JOIN pg_attribute a ON attrelid = t.oid,
+            unnest(ARRAY['', CASE WHEN attnotnull THEN 'NOT NULL of ' ELSE '' END]) AS prefix
         WHERE relkind IN ('r', 'p') AND attnum > 0 AND NOT attisdropped
         UNION
         SELECT 'pg_class'::regclass::oid, oid, 0, oid, NULL, 'row security of ' FROM tables WHERE relrowsecurity
+        UNION
+        SELECT 'pg_class'::regclass::oid, oid, 0, oid, NULL, 'replica identity of ' FROM tables WHERE relreplident IN ('f', 'i')
+        UNION
+        SELECT 'pg_class'::regclass::oid, oid, 0, oid, NULL, setting || ' of ' FROM tables, unnest(reloptions) AS setting
     )
     SELECT classid, objid, parent, created_by, prefix || type || ' ' || unqualified
     FROM listed, pg_identify_object(classid, objid, objsubid),
