@@ -170,9 +170,15 @@ async fn binary_mode_sends_attributes_in_headers() {
     let broker = broker(sink).await;
     offer(&broker, "orders-1", "{\"total\":7}");
     let headers = ["--header", "x-more=two", "--header-env", "authorization=TOKEN"];
-    let child = start(&broker, &[headers.as_slice(), &["--log-level", "trace"]].concat());
+    let mut command = prepare(&broker, &headers);
+    // This log would fill a pipe, and block the program.
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let child =
+        command.args(["--log-level", "trace"]).stderr(file.reopen().unwrap()).spawn().unwrap();
     broker.until_done(1).await;
-    let log = end(child).await;
+    end(child).await;
+    let log = std::fs::read_to_string(file.path()).unwrap();
+    assert!(log.contains("TRACE"), "{log}");
     let seen = &server.seen()[0];
     for (name, value) in [
         ("ce-specversion", "1.0"),
