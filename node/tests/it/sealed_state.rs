@@ -223,6 +223,28 @@ async fn stopped_node_seals_before_exit() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn start_repairs_from_members_newer_than_checkpoint() {
+    let mut store = Store::prepare(2, 1, &["storage.checkpoint_interval_ms=86400000"]);
+    store.nodes[0].start();
+    store.at_newest_level().await;
+    append(&store.nodes[0], "old").await.expect("the append succeeds");
+    let request = v1::CheckpointRequest { wait: true };
+    store.nodes[0].cluster().checkpoint(request).await.expect("a checkpoint");
+    store.nodes[1].start();
+    eventually("the new member serves", || async { read_all(&store.nodes[1]).await.ok() }).await;
+    // The replay of this append needs the index.
+    append(&store.nodes[0], "old").await.expect("the append succeeds");
+    store.nodes[0].kill();
+    for file in list_files(&store.nodes[0], "runs") {
+        fs::remove_file(file).expect("the index is removed");
+    }
+    store.nodes[0].start();
+    let events =
+        eventually("the founder serves", || async { read_all(&store.nodes[0]).await.ok() }).await;
+    assert_eq!(events.len() as u64, 2 * EVENTS);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn damaged_file_is_fetched_from_another_member() {
     // Only the test seals, so that the seals of all members stay equal during the repair.
     let mut store = Store::start_with(3, &["storage.checkpoint_interval_ms=86400000"]);

@@ -10,7 +10,7 @@ use std::thread::{self, JoinHandle};
 use std::{fmt, io};
 
 use futures::channel::oneshot;
-use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
+use openraft::storage::{IOFlushed, LogState, RaftLogReader as _, RaftLogStorage};
 use parking_lot::Mutex;
 use reckon_base::offload::Offload;
 use reckon_base::{limits, task};
@@ -22,7 +22,7 @@ use crate::reader::LogReader;
 use crate::receipt::{Receipt, ReceiptFile, Slot};
 use crate::recovery::recover;
 use crate::state::{Shared, State};
-use crate::types::{Entry, LogId, TypeConfig, Vote};
+use crate::types::{Entry, LogId, Membership, Payload, TypeConfig, Vote};
 use crate::writer::Writer;
 use crate::{OpenError, Options, queue};
 
@@ -87,6 +87,25 @@ impl LogStore {
     /// The last entry, or the purge mark when there is none.
     pub fn last_log_id(&self) -> Option<LogId> {
         self.shared.lock().last_log_id()
+    }
+
+    /// The last membership among the entries after an index, committed or not. Reads all these entries.
+    pub async fn last_membership_after(&self, index: u64) -> io::Result<Option<Membership>> {
+        let mut reader = self.clone().get_log_reader().await;
+        let end = self.last_log_id().map_or(0, |last| last.index + 1);
+        let mut next = index + 1;
+        let mut found = None;
+        while next < end && self.log_id_at(next).is_some() {
+            let entries = reader.limited_get_log_entries(next, end).await?;
+            let Some(last) = entries.last() else { break };
+            next = last.log_id.index + 1;
+            for entry in entries {
+                if let Payload::Membership(membership) = entry.payload {
+                    found = Some(membership);
+                }
+            }
+        }
+        Ok(found)
     }
 
     /// The newest term that this member has voted or followed in; 0: none.

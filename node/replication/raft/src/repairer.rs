@@ -8,6 +8,7 @@
 //!
 //! A seal writes the overlay, the part of the state in memory, to immutable files.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use openraft::async_runtime::watch::WatchReceiver as _;
@@ -17,7 +18,7 @@ use reckon_base::limits;
 use reckon_engine::engine::Engine;
 use reckon_engine::storage::{Checkpoint, Identity};
 use reckon_log::LogStore;
-use reckon_log::types::{StoredMembership, Vote};
+use reckon_log::types::{Membership, PeerNode, Vote};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -76,7 +77,7 @@ impl Repairer {
             let mut interruptions = 0;
             while self.has_damaged_files() && !closed.is_closed() {
                 let sources =
-                    self.other_members(&raft.metrics().borrow_watched().membership_config);
+                    self.other_members(raft.metrics().borrow_watched().membership_config.nodes());
                 for source in sources {
                     match self
                         .replace_from(&source, Phase::Running(&engine), &mut interruptions)
@@ -113,12 +114,19 @@ impl Repairer {
     /// files stay fenced then, and [`Repairer::run`] continues the repair.
     async fn replace_before_start(&self, log: &LogStore) -> Result<(), RepairError> {
         let Some(own) = self.fetcher.store.checkpoint() else { return Ok(()) };
-        let membership = decode_membership(&own.membership).map_err(RepairError::Membership)?;
-        let sources = self.other_members(&membership);
-        if self.has_damaged_files() {
-            tracing::error!(files = ?self.damaged_files(), "files are damaged; the start waits for their repair");
-            history::record_log(&self.fetcher.store, log).await.map_err(RepairError::Log)?;
+        let sealed = decode_membership(&own.membership).map_err(RepairError::Membership)?;
+        if !self.has_damaged_files() {
+            return Ok(());
         }
+        tracing::error!(files = ?self.damaged_files(), "files are damaged; the start waits for their repair");
+        history::record_log(&self.fetcher.store, log).await.map_err(RepairError::Log)?;
+        // The checkpoint lacks the members that have joined since, and the log's membership may not be committed.
+        let logged =
+            log.last_membership_after(own.applied.index).await.map_err(RepairError::Log)?;
+        let memberships = [Some(sealed.membership()), logged.as_ref()];
+        let nodes: BTreeMap<_, _> =
+            memberships.into_iter().flatten().flat_map(Membership::nodes).collect();
+        let sources = self.other_members(nodes.into_iter());
         let give_up = Instant::now() + limits::REPAIR_BEFORE_START_MAX;
         while self.has_damaged_files() {
             if sources.is_empty() || Instant::now() >= give_up {
@@ -269,9 +277,11 @@ impl Repairer {
         Ok(useful(decoded.seal, &decoded.digest).then(|| (Arc::new(decoded), answer.history)))
     }
 
-    fn other_members(&self, membership: &StoredMembership) -> Vec<SourceMember> {
-        let mut others: Vec<_> =
-            membership.nodes().filter(|(id, _)| **id != self.identity.node_id).collect();
+    fn other_members<'a>(
+        &self,
+        nodes: impl Iterator<Item = (&'a u64, &'a PeerNode)>,
+    ) -> Vec<SourceMember> {
+        let mut others: Vec<_> = nodes.filter(|(id, _)| **id != self.identity.node_id).collect();
         // A read replica that hangs must not delay the request to a voter.
         others.sort_by_key(|(_, node)| node.read_replica);
         others
