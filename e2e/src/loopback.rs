@@ -3,7 +3,6 @@
 
 use std::{
     fs,
-    net::TcpListener,
     os::unix::fs::DirBuilderExt as _,
     path::{Path, PathBuf},
     process::Command,
@@ -15,6 +14,7 @@ use reckon_api::{
     client::{Credentials, Options},
     connect::tls::Tls,
 };
+use reckon_e2e_launcher::ports::free_ports;
 
 use crate::{
     cache::Cache, command::run, images::Programs, master_key, processes::Processes,
@@ -170,14 +170,4 @@ impl Drop for Loopback {
 
 fn name(number: usize) -> String {
     format!("node-{number}")
-}
-
-/// Returns `count` different free ports. They are below the ephemeral ports, which any connection may take, and below
-/// the ports of the node's tests.
-pub(crate) fn free_ports(count: usize) -> Result<Vec<u16>> {
-    let first = 10_300 + u16::try_from(std::process::id() % 100)? * 16;
-    let is_free = |port: &u16| TcpListener::bind((HOST, *port)).is_ok();
-    let ports: Vec<u16> = (first..12_000).filter(is_free).take(count).collect();
-    anyhow::ensure!(ports.len() == count, "fewer than {count} ports are free from {first} on");
-    Ok(ports)
 }

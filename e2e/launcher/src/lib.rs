@@ -1,5 +1,6 @@
 //! Runs cargo from programs that cargo has started.
 
+pub mod ports;
 pub mod tour;
 
 use std::process::Command;

@@ -2,9 +2,10 @@
 
 use std::fs::{self, File};
 use std::io::{self, Write};
-use std::net::{Ipv4Addr, TcpListener};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
+
+use crate::ports::free_ports;
 
 const NAMES: [&str; 3] = ["node-1", "node-2", "node-3"];
 const DATA: &str = r#"{"total": 120}"#;
@@ -16,13 +17,18 @@ const TIMEOUT: &str = "2m";
 pub fn run(programs: &Path, data: &Path, output: &mut dyn Write) -> io::Result<()> {
     fs::create_dir(data)?;
     show_failover(programs, data, output).map_err(|error| {
-        io::Error::other(format!("{error}\nThe logs of the nodes are in {}", data.display()))
+        let lines = NAMES.map(|name| format!("{name}: {}", last_log_line(data, name))).join("\n");
+        let folder = data.display();
+        io::Error::other(format!(
+            "{error}\nThe logs of the nodes are in {folder}, and end with:\n{lines}"
+        ))
     })?;
     fs::remove_dir_all(data)
 }
 
 fn show_failover(programs: &Path, data: &Path, output: &mut dyn Write) -> io::Result<()> {
-    let addresses = free_addresses(2 * NAMES.len())?;
+    let ports = free_ports(2 * NAMES.len())?;
+    let addresses: Vec<_> = ports.iter().map(|port| format!("127.0.0.1:{port}")).collect();
     let (clients, peers) = addresses.split_at(NAMES.len());
     let mut nodes = Vec::new();
     for (index, name) in NAMES.into_iter().enumerate() {
@@ -32,7 +38,7 @@ fn show_failover(programs: &Path, data: &Path, output: &mut dyn Write) -> io::Re
         node.args(["--listen-http=127.0.0.1:0", "--set=formation.mode=expect"]);
         node.arg(format!("--set=formation.expect={}", NAMES.len()));
         node.arg("--set=discovery.mode=static").arg(format!("--set=discovery.static={peers:?}"));
-        node.stderr(File::create(data.join(format!("{name}.log")))?);
+        node.stderr(File::create(log_path(data, name))?);
         nodes.push(Node { name, process: node.spawn()? });
     }
     let reckon = |arguments: &[&str]| call(programs, clients, arguments);
@@ -69,10 +75,13 @@ impl Drop for Node {
     }
 }
 
-fn free_addresses(count: usize) -> io::Result<Vec<String>> {
-    // All ports are open at once, so they differ.
-    let ports: Vec<_> = (0..count).map(|_| TcpListener::bind((Ipv4Addr::LOCALHOST, 0))).collect();
-    ports.into_iter().map(|port| Ok(port?.local_addr()?.to_string())).collect()
+fn log_path(data: &Path, name: &str) -> PathBuf {
+    data.join(format!("{name}.log"))
+}
+
+fn last_log_line(data: &Path, name: &str) -> String {
+    let log = fs::read_to_string(log_path(data, name)).unwrap_or_default();
+    log.lines().last().unwrap_or_default().to_owned()
 }
 
 /// Runs a command of `reckon`, and returns its output.

@@ -8,6 +8,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
+use reckon_e2e_launcher::ports::free_ports;
 
 use super::{
     STEP_LIMIT,
@@ -18,7 +19,6 @@ use super::{
 use crate::{
     cache::Cache,
     command::{run, run_with_input},
-    loopback::free_ports,
     processes::Processes,
     progress::Progress,
     wait::wait_until,
