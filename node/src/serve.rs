@@ -279,6 +279,12 @@ async fn open_volume(config: &Config, memory: u64) -> anyhow::Result<(Store, Arc
             opened => break opened?,
         }
     };
+    if config.storage.salvage_older_indexes {
+        tracing::warn!(
+            "storage.salvage_older_indexes is set: a damaged index can cause wrong answers"
+        );
+        store.digest_checks().salvage_runs();
+    }
     let folder = config.node.data_dir.join(storage::LOG_FOLDER);
     let disk = tokio::task::spawn_blocking(move || Directory::open(&folder)).await??;
     Ok((store, Arc::new(disk)))

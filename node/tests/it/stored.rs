@@ -128,6 +128,37 @@ async fn stored_data_opens_and_accepts_new_events() {
     }
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn damaged_older_index_is_only_salvaged() {
+    let release = releases().into_iter().find(|it| it.ends_with("0.2.4")).expect("the release");
+    let mut store = prepare(&release, &["storage.checkpoint_interval_ms=1000"]);
+    let node = &mut store.nodes[0];
+    unpack(&release.join("data.tar.zst"), &node.data);
+    let index = node.data.join("runs/2-0000000001-0000000064-7b440937bc014027");
+    let mut contents = fs::read(&index).expect("the largest index");
+    // No command of this test needs this block.
+    contents[18_000] ^= 1;
+    fs::write(&index, contents).expect("a written file");
+    let log = node.data.with_extension("log");
+    let has_logged = |text| fs::read_to_string(&log).expect("a log").contains(text);
+
+    node.start();
+    assert!(!node.wait_for_exit().await);
+    assert!(has_logged("see the setting storage.salvage_older_indexes"));
+
+    node.set("storage.salvage_older_indexes=true");
+    node.start();
+    store.ready().await;
+    eventually("a seal is refused", || async { has_logged("nothing is sealed").then_some(()) })
+        .await;
+    let then = fs::read_to_string(release.join("data/events.jsonl")).expect("answers");
+    assert_lines_kept(
+        "the events",
+        &then,
+        &run_command(&store.nodes[0], "read-all --include-system"),
+    );
+}
+
 /// Releases may encrypt the same event to different bytes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn retry_of_stored_encrypted_append_is_recognised() {

@@ -221,7 +221,8 @@ pub(super) fn create_manifest(
         streams: summary.streams,
         needs_keys: keys.has_keys(),
         has_key_pages: keys.has_keys() && keys.are_sealed(),
-        uses_archives: Some(source.keys.reader.uses_archives()?),
+        // A damaged index must not prevent a backup: the location may have that file already.
+        uses_archives: source.keys.reader.uses_archives().ok(),
         generation: source.keys.lineage.generation,
         last_log: LastLog { term: checkpoint.applied.term, index: checkpoint.applied.index },
         created_us: source.created_us,

@@ -37,7 +37,7 @@ pub async fn verify(
 ) -> Result<Manifest, BackupError> {
     let mut manifest = selection.manifest.clone();
     if manifest.uses_archives.is_none() {
-        manifest.uses_archives = store.map(StateReader::uses_archives).transpose()?;
+        manifest.uses_archives = store.and_then(|store| store.uses_archives().ok());
     }
     let objects: Vec<File> = selection.backup.objects().cloned().collect();
     verify_files(folder, &objects, thoroughness, job).await?;

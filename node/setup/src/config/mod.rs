@@ -395,6 +395,9 @@ pub struct StorageConfig {
     /// The time between two passes in which the leader applies the retention rules, in milliseconds.
     #[schemars(range(min = 1000, max = 86_400_000))]
     pub retention_interval_ms: u64,
+    /// Reads use the intact blocks of a damaged index of release 0.2.4 or older. They cannot detect a block of another
+    /// file then. Set it only to export the last copy of a store.
+    pub salvage_older_indexes: bool,
 }
 
 impl Default for StorageConfig {
@@ -406,6 +409,7 @@ impl Default for StorageConfig {
             fetch_bytes_per_second_max: 32 * MIB,
             reclaim_after_ms: 3_600_000,
             retention_interval_ms: 600_000,
+            salvage_older_indexes: false,
         }
     }
 }

@@ -100,6 +100,12 @@ pub enum StoreError {
     /// A repair or a snapshot installation has to replace files first.
     #[error("the merge is interrupted for a repair or a snapshot installation")]
     Interrupted,
+    /// The state may be wrong, so it must not reach files, backups or other members. The log keeps its commands.
+    /// It counts as retryable, because the node must keep running for the export.
+    #[error(
+        "nothing is sealed after storage.salvage_older_indexes has allowed the read of a damaged index"
+    )]
+    Salvaged,
     /// The store is stopping.
     #[error("the store is stopping")]
     Stopped,
@@ -116,7 +122,8 @@ impl StoreError {
             Self::Contents { .. }
             | Self::NotStaged { .. }
             | Self::Superseded
-            | Self::Interrupted => true,
+            | Self::Interrupted
+            | Self::Salvaged => true,
             Self::Read(error) => error.retryable(),
             Self::OutOfOrder { .. } | Self::Incomplete { .. } | Self::Stopped => false,
         }

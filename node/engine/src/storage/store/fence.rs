@@ -1,6 +1,7 @@
 //! Fences damaged files until they are replaced by intact files from a peer.
 //!
-//! A fenced file is damaged. Its intact blocks can still be read, if its end is intact too.
+//! A fenced file is damaged. Its intact blocks can still be read, if its end is intact too, and if the reader can
+//! prove that they belong to it.
 
 use std::collections::BTreeSet;
 use std::io;

@@ -64,6 +64,9 @@ impl Store {
         K: AsRef<[u8]>,
         V: AsRef<[u8]>,
     {
+        if self.digest_checks().has_salvaged() {
+            return Err(StoreError::Salvaged);
+        }
         let shared = &*self.shared;
         let _one_at_a_time = shared.sealing.lock();
         let SealInput { seal, positions, applied, membership, state, local_state, .. } = input;

@@ -5,7 +5,7 @@
 //! |---|---|
 //! | has the digest | accept only the blocks that it had then |
 //! | is intact, with another digest | fail |
-//! | has a damaged or unreadable block | get the other blocks until the repair, because this may be the only copy |
+//! | has a damaged or unreadable block | get the other blocks of a record file; those of a run only during a salvage |
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -52,6 +52,8 @@ pub struct DigestChecks {
     waiting: Mutex<VecDeque<Weak<TableFile>>>,
     /// The number of checksums in all [`Findings`].
     kept: AtomicUsize,
+    salvages_runs: AtomicBool,
+    has_salvaged: AtomicBool,
 }
 
 /// The check of one file. It reports damage as a read does.
@@ -70,7 +72,7 @@ impl Findings {
 
     /// Whether a check has read the whole file, and found its digest.
     pub fn has_digest(&self) -> bool {
-        self.has_digest.load(Ordering::Relaxed)
+        self.has_digest.load(Ordering::Acquire)
     }
 
     pub fn is_other_file(&self) -> bool {
@@ -101,11 +103,28 @@ impl DigestChecks {
     pub fn begin_next(&self) -> Option<DigestCheck> {
         let mut waiting = std::iter::from_fn(|| self.waiting.lock().pop_front());
         let table = waiting.find_map(|table| table.upgrade())?;
-        let check = table.end().and_then(|end| DigestCheck::new(&table, end));
+        let check = table.end_for_check().and_then(|end| DigestCheck::new(&table, end));
         if check.as_ref().is_err_and(ReadError::retryable) {
             self.waiting.lock().push_back(Arc::downgrade(&table));
         }
         check.ok()
+    }
+
+    /// Lets reads use the intact blocks of runs that cannot be compared. These may be the blocks of another file.
+    pub fn salvage_runs(&self) {
+        self.salvages_runs.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a read has used such a run. The state in memory may be wrong then, also after a repair.
+    pub fn has_salvaged(&self) -> bool {
+        self.has_salvaged.load(Ordering::Relaxed)
+    }
+
+    /// Records a read of such a run. Returns `false` if it is not allowed.
+    pub(super) fn try_salvage(&self) -> bool {
+        let is_allowed = self.salvages_runs.load(Ordering::Relaxed);
+        self.has_salvaged.fetch_or(is_allowed, Ordering::Relaxed);
+        is_allowed
     }
 
     /// A file whose check has failed on first use comes first.
@@ -221,7 +240,7 @@ impl DigestCheck {
 fn accept(table: &TableFile, checksums: Vec<PlacedChecksum>) {
     let kept_max = if table.kind == Kind::Run { usize::MAX } else { KEPT_CHECKSUMS_MAX };
     table.files.digest_checks().keep(&table.findings, checksums, kept_max);
-    table.findings.has_digest.store(true, Ordering::Relaxed);
+    table.findings.has_digest.store(true, Ordering::Release);
     table.findings.is_checked.store(true, Ordering::Release);
 }
 

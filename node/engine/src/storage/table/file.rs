@@ -26,6 +26,8 @@ use super::index::read_address;
 use crate::limits;
 
 pub(super) const OTHER_FILE: &str = "it has the contents of another file";
+const UNCOMPARED: &str = "a bad block prevents the comparison with its digest; if no other member and no backup \
+                          has the file, see the setting storage.salvage_older_indexes";
 
 /// The file of a table. It is opened on first use, so damage does not prevent a store from opening.
 #[derive(Debug)]
@@ -95,19 +97,29 @@ impl TableFile {
     /// Every read begins here, also one from the cache.
     #[inline]
     pub fn end(self: &Arc<Self>) -> Result<&End, ReadError> {
+        let end = self.end_for_check()?;
+        if self.is_uncompared_run(end) && !self.files.digest_checks().try_salvage() {
+            return Err(self.damaged(0, UNCOMPARED));
+        }
+        Ok(end)
+    }
+
+    /// Like [`Self::end`], also for a run that could not be compared with its digest.
+    #[inline]
+    pub fn end_for_check(self: &Arc<Self>) -> Result<&End, ReadError> {
         match self.end.get() {
             Some(end) if !self.findings.is_other_file() => Ok(end),
             _ => self.identify(),
         }
     }
 
-    /// Fails if a run of an older release is not known to have its digest.
+    /// Fails if a run of an older release is not known to have its digest, also during a salvage.
     pub fn confirm_digest(self: &Arc<Self>) -> Result<(), ReadError> {
         if self.label.stamp.is_some() {
             return Ok(());
         }
-        if self.end()?.needed_digest.is_some() && !self.findings.has_digest() {
-            return Err(self.damaged(0, "a damaged block prevents the comparison with its digest"));
+        if self.is_uncompared_run(self.end()?) {
+            return Err(self.damaged(0, UNCOMPARED));
         }
         Ok(())
     }
@@ -255,6 +267,11 @@ impl TableFile {
         }
         // Another thread may have read the same footer first.
         Ok(self.end.get_or_init(|| end))
+    }
+
+    /// Only the digest identifies the blocks of a run of an older release.
+    fn is_uncompared_run(&self, end: &End) -> bool {
+        end.needed_digest.is_some() && self.kind == Kind::Run && !self.findings.has_digest()
     }
 
     fn refuse_other_file(&self) -> Result<(), ReadError> {

@@ -193,8 +193,9 @@ fn checked_run_refuses_other_blocks() {
 }
 
 #[test]
-fn damaged_run_notices_another_footer() {
+fn salvaged_run_notices_another_footer() {
     let twins = Twins::new(SMALL);
+    twins.files.digest_checks().salvage_runs();
     twins.disk.overwrite(&twins.own, 0, b"damage");
     let reader = twins.reader(&twins.own);
     reader.len().unwrap();
@@ -222,19 +223,23 @@ fn failed_read_does_not_skip_the_check() {
         let reader = twins.reader(&twins.own);
         // The first calls open the file, and read its size and its footer.
         twins.disk.fail(Calls::Reads, 3, times, Fault::Eio);
-        reader.len().map(|_| reader)
+        let is_served = reader.len().is_ok();
+        (reader, is_served)
     };
     for (times, reports) in [(attempts - 1, 0), (10 * attempts, 1), (u64::MAX, 1)] {
-        let reader = open_with_failures(times).unwrap();
+        let (reader, is_served) = open_with_failures(times);
+        assert_eq!(is_served, times < attempts, "{times}");
         assert_eq!(twins.files.reports().take().len(), reports, "{times}");
         twins.finish_checks();
-        assert_eq!(reader.confirm_digest().is_ok(), times < u64::MAX, "{times}");
+        assert_eq!(reader.len().is_ok(), times < u64::MAX, "{times}");
     }
     twins.swap();
-    assert_damaged(open_with_failures(attempts - 1), &twins.own);
-    let reader = open_with_failures(attempts).unwrap();
-    twins.finish_checks();
-    assert_damaged(reader.len(), &twins.own);
+    for times in [attempts - 1, attempts] {
+        let (reader, is_served) = open_with_failures(times);
+        assert!(!is_served, "{times}");
+        twins.finish_checks();
+        assert_damaged(reader.len(), &twins.own);
+    }
 }
 
 #[test]
@@ -247,14 +252,30 @@ fn scan_returns_no_key_out_of_order() {
     twins.disk.overwrite(&twins.own, bytes, &first_block);
     // Otherwise the digest would refuse the file first.
     twins.disk.overwrite(&twins.own, 2 * bytes, b"damage");
+    twins.files.digest_checks().salvage_runs();
     let mut entries = twins.reader(&twins.own).entries().unwrap();
     entries.next().unwrap().unwrap();
     assert_damaged(entries.next().unwrap().map(drop), &twins.own);
 }
 
 #[test]
-fn intact_blocks_stay_readable_beside_damage() {
+fn damage_hides_no_blocks_of_another_run() {
+    for bytes in [SMALL, LARGE] {
+        let twins = Twins::new(bytes);
+        twins.swap();
+        twins.disk.overwrite(&twins.own, 0, b"damage");
+        let reader = twins.reader(&twins.own);
+        assert_damaged(reader.get(&run_key(1)), &twins.own);
+        assert_damaged(reader.may_contain(&run_key(1)), &twins.own);
+        assert_damaged(reader.may_have_id(&[0; 16]), &twins.own);
+        assert_damaged(reader.entries().map(drop), &twins.own);
+    }
+}
+
+#[test]
+fn salvage_reads_intact_blocks_beside_damage() {
     let twins = Twins::new(SMALL);
+    twins.files.digest_checks().salvage_runs();
     let expected = twins.reader(&twins.own).get(&run_key(1)).unwrap();
     twins.disk.overwrite(&twins.own, 0, b"damage");
     assert_eq!(twins.reader(&twins.own).get(&run_key(1)).unwrap(), expected);
@@ -282,6 +303,7 @@ fn reclaim_waits_for_repair_of_damaged_run() {
             disk.overwrite(run, 0, b"damage");
         }
         let store = driven::open(&disk).unwrap();
+        store.digest_checks().salvage_runs();
         let removes_all = |_: &StoredRecord| Ok(RemovedPart::before(u64::MAX));
         let reclaimed =
             store.reclaim_records(&older.records[0].file.name, Share::Any, &removes_all);
