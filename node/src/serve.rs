@@ -281,7 +281,7 @@ async fn open_volume(config: &Config, memory: u64) -> anyhow::Result<(Store, Arc
     };
     if config.storage.salvage_older_indexes {
         tracing::warn!(
-            "storage.salvage_older_indexes is set: a damaged index can cause wrong answers"
+            "storage.salvage_older_indexes is set: retention is off, and a damaged index can cause wrong answers"
         );
         store.digest_checks().salvage_runs();
     }

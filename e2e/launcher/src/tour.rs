@@ -42,7 +42,9 @@ fn show_failover(programs: &Path, data: &Path, output: &mut dyn Write) -> io::Re
         nodes.push(Node { name, process: node.spawn()? });
     }
     let reckon = |arguments: &[&str]| call(programs, clients, arguments);
-    reckon(&["status", "--wait", "healthy"])?;
+    let formed = reckon(&["status", "--wait", "healthy"]);
+    nodes.iter_mut().try_for_each(Node::check_running)?;
+    formed?;
     writeln!(output, "Three nodes have formed a store.")?;
 
     writeln!(output, "$ reckon append orders-1 --type OrderPlaced --data '{DATA}'")?;
@@ -66,6 +68,13 @@ fn show_failover(programs: &Path, data: &Path, output: &mut dyn Write) -> io::Re
 struct Node {
     name: &'static str,
     process: Child,
+}
+
+impl Node {
+    fn check_running(&mut self) -> io::Result<()> {
+        let Some(status) = self.process.try_wait()? else { return Ok(()) };
+        Err(io::Error::other(format!("{} has ended with {status}", self.name)))
+    }
 }
 
 impl Drop for Node {

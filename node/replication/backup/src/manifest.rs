@@ -39,7 +39,8 @@ pub struct Manifest {
     /// Whether that table is in pages.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_key_pages: bool,
-    /// Whether the store had moved events to archives, which no backup contains. Unknown before version 0.2.3.
+    /// Whether the store had moved events to archives, which no backup contains. Unknown before version 0.2.3, or if
+    /// an index was damaged.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub uses_archives: Option<bool>,
     /// How often the folder was taken over before the backup.

@@ -396,7 +396,7 @@ pub struct StorageConfig {
     #[schemars(range(min = 1000, max = 86_400_000))]
     pub retention_interval_ms: u64,
     /// Reads use the intact blocks of a damaged index of release 0.2.4 or older. They cannot detect a block of another
-    /// file then. Set it only to export the last copy of a store.
+    /// file then, so retention is off. Set it only to export the last copy of a store.
     pub salvage_older_indexes: bool,
 }
 

@@ -115,6 +115,11 @@ impl DigestChecks {
         self.salvages_runs.store(true, Ordering::Relaxed);
     }
 
+    /// Whether [`Self::salvage_runs`] was called.
+    pub fn salvages_runs(&self) -> bool {
+        self.salvages_runs.load(Ordering::Relaxed)
+    }
+
     /// Whether a read has used such a run. The state in memory may be wrong then, also after a repair.
     pub fn has_salvaged(&self) -> bool {
         self.has_salvaged.load(Ordering::Relaxed)
@@ -122,7 +127,7 @@ impl DigestChecks {
 
     /// Records a read of such a run. Returns `false` if it is not allowed.
     pub(super) fn try_salvage(&self) -> bool {
-        let is_allowed = self.salvages_runs.load(Ordering::Relaxed);
+        let is_allowed = self.salvages_runs();
         self.has_salvaged.fetch_or(is_allowed, Ordering::Relaxed);
         is_allowed
     }

@@ -77,6 +77,10 @@ impl ScavengeService {
             return;
         };
         let Some(member) = member else { return };
+        if member.store().digest_checks().salvages_runs() {
+            // Wrong answers of an index must not remove events.
+            return;
+        }
         let metrics = self.admission.metrics().clone();
         let keeper = Keeper {
             member: Arc::clone(&member),
