@@ -113,6 +113,14 @@ groups:
         annotations:
           summary: 'A subscription of store {{ $labels.store }} in {{ $labels.namespace }} has made no progress for {{ $value | humanizeDuration }} and holds old events back'
           runbook: 'The retention rules cannot remove these events, so the disk fills up. `reckon retention get` names the subscription. Start its consumers, delete it, or set `spec.retention.maxHold`.'
+      - alert: ReckonKurrentClientSkips
+        expr: 'sum by (namespace, store) (increase(reckon_kurrentdb_skips_total{certainty="certain"}[1h])) > 0'
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'A KurrentDB client of store {{ $labels.store }} in {{ $labels.namespace }} has skipped removed events'
+          runbook: 'Events were deleted or truncated before a catch-up subscription got them. The log of the node names its stream. If the program needs every event, check its state, and use a persistent subscription.'
       - alert: ReckonEventsParked
         expr: 'max by (namespace, store, type) (reckon_subscription_parked) > 0'
         for: 15m

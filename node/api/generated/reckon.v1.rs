@@ -10822,7 +10822,11 @@ pub struct ReportReaderRequest {
     pub erasure_checkpoint: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct ReportReaderResponse {}
+pub struct ReportReaderResponse {
+    /// Another copy reads this subscription too, so one of them can miss removed events or erasures unnoticed.
+    #[prost(bool, tag = "1")]
+    pub shared: bool,
+}
 /// The content of a checkpoint, which is this message in base64url. Programs should treat a checkpoint as opaque.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReaderCheckpoint {
@@ -10854,6 +10858,9 @@ pub struct ReaderCheckpoint {
     /// The newest event of the store when the reader last got a removal without a notice.
     #[prost(message, optional, tag = "10")]
     pub last_listing: ::core::option::Option<HistoryMark>,
+    /// Random, and the same in all checkpoints that follow from one empty checkpoint. 0 before version 0.2.5.
+    #[prost(fixed64, tag = "11")]
+    pub copy_id: u64,
     /// A hash of selector and partition. It is the last field, so a checkpoint that was cut off lacks it.
     #[prost(fixed64, tag = "15")]
     pub selection: u64,

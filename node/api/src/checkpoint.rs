@@ -75,6 +75,7 @@ mod tests {
                 next_revision: large,
                 next_epoch_us: large,
             }),
+            copy_id: 1,
             selection: 1,
         };
         let text = checkpoint.to_text();

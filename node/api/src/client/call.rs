@@ -181,6 +181,11 @@ impl Client {
             // affected, unless only the number of connections to this node is too high.
             let busy = matches!(&error, Error::Refused { code: Code::ResourceExhausted, .. })
                 && error.value("limit") != Some(CLIENT_CONNECTIONS);
+            if let Some(leader) = error.leader_hint().filter(|it| !self.is_configured(it))
+                && let Some(check) = self.start_leader_check(&target, leader)
+            {
+                let _ = tokio::time::timeout_at(deadline, check).await;
+            }
             if !busy {
                 endpoints.choose_next(&target, &error);
             }

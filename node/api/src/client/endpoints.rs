@@ -321,7 +321,8 @@ impl Endpoints {
         }
     }
 
-    /// Switches to the leader that a server named. Returns false if the address is avoided or invalid.
+    /// Switches to the leader that a server named. Returns false if the address is avoided, or is neither configured
+    /// nor [checked](super::leader).
     pub(super) fn use_leader_hint(&self, leader: &str) -> bool {
         let mut state = self.state();
         if state.is_avoided(leader) {
@@ -332,10 +333,7 @@ impl Endpoints {
             state.leader = None;
             return true;
         }
-        let Ok(channel) = self.channels.channel(leader) else { return false };
-        state.made += 1;
-        state.leader = Some(Slot { address: leader.to_owned(), channel, made: state.made });
-        true
+        state.leader.as_ref().is_some_and(|slot| slot.address == leader)
     }
 
     /// Begins to check whether this client can reach the leader that a server named in an answer. Returns the channel
@@ -358,7 +356,7 @@ impl Endpoints {
         Some(channel)
     }
 
-    /// Ends the check of a leader, and uses the leader from now on. Without a channel it could not be reached.
+    /// Ends the check of a leader, and uses the leader from now on. Without a channel it has not passed.
     pub(super) fn finish_leader_check(&self, leader: &str, channel: Option<NodeChannel>) {
         let mut state = self.state();
         state.checked_leader = None;

@@ -31,6 +31,7 @@ mod follow;
 mod health;
 mod history;
 mod keys;
+mod leader;
 mod links;
 mod log_level;
 mod membership;
@@ -72,11 +73,10 @@ pub use token::{Token, TokenError};
 pub use watch::{Watched, Watching};
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use endpoints::{Endpoints, Target};
+use endpoints::Endpoints;
 use notices::Notices;
-use tonic::{Code, Response, Status};
+use tonic::{Code, Response};
 
 use crate::Reason;
 use crate::connect::Tunnel;
@@ -210,41 +210,6 @@ impl Client {
     /// storage. Safe to retry. One attempt may use the whole deadline.
     pub async fn checkpoint(&self, wait: bool) -> Result<v1::CheckpointResponse, Error> {
         self.call_long(v1::CheckpointRequest { wait }, call::rpc!(cluster.checkpoint)).await
-    }
-
-    /// Handles an answer in which `server` names the leader. First checks in the background that this client can reach
-    /// the leader. Returns whether the next call already goes to another endpoint than `server`.
-    fn try_named_leader(&self, server: &Target, leader: &str) -> bool {
-        let endpoints = &self.shared.endpoints;
-        if let Some(channel) = endpoints.begin_leader_check(leader) {
-            let (client, leader) = (self.clone(), leader.to_owned());
-            tokio::spawn(async move {
-                let timeout = client.options().attempt_timeout;
-                let asked = probe(channel.clone(), client.credentials().uses_tls(), timeout);
-                let failed = call::within(&leader, timeout, asked).await.err();
-                // A refusal also shows that the leader can be reached, unless it needs the TLS of a sidecar.
-                let reached = !failed.is_some_and(|error| {
-                    call::breaks_connection(&error) || error.reason() == Some(Reason::TlsRequired)
-                });
-                client.shared.endpoints.finish_leader_check(&leader, reached.then_some(channel));
-            });
-        }
-        endpoints.current().address != server.address
-    }
-}
-
-/// Sends a call without effects. A client with credentials may lack the right for `Status`, and each refusal would be
-/// written to the audit log. So it sends a call that needs no right.
-async fn probe(
-    channel: NodeChannel,
-    has_credentials: bool,
-    timeout: Duration,
-) -> Result<(), Status> {
-    if has_credentials {
-        let request = call::timed(v1::CheckExpressionRequest::default(), timeout);
-        streams(channel).check_expression(request).await.map(drop)
-    } else {
-        cluster(channel).status(call::timed(v1::StatusRequest {}, timeout)).await.map(drop)
     }
 }
 

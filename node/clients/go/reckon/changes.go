@@ -94,7 +94,8 @@ type changeReader struct {
 	subscription string
 	yield        func(ChangeBatch, error) bool
 	isCaughtUp   bool
-	hasErasures  bool
+	hasCaughtUp  bool
+	owesReport   bool
 	reportedAt   time.Time
 	outage       outage
 }
@@ -137,21 +138,22 @@ func (r *changeReader) receive(ctx context.Context, call openCall[*reckonv1.Chan
 }
 
 // deliver returns whether the caller's loop continues. A program may end when it has caught up, so the store must first
-// learn that the erasures are saved.
+// learn what is saved. After the first time, events wait for the next report: one for each batch would slow the reader.
 func (r *changeReader) deliver(ctx context.Context, batch ChangeBatch) bool {
 	for _, change := range batch.Changes {
-		if _, isErasure := change.(Erasure); isErasure {
-			r.hasErasures = true
+		if _, isEvent := change.(Event); !isEvent || !r.hasCaughtUp {
+			r.owesReport = true
 		}
 	}
 	r.Checkpoint = batch.Checkpoint
 	r.isCaughtUp = batch.CaughtUp
-	if batch.CaughtUp && r.hasErasures {
+	r.hasCaughtUp = r.hasCaughtUp || batch.CaughtUp
+	if batch.CaughtUp && r.owesReport {
 		if !r.yield(ChangeBatch{batch.Changes, batch.Checkpoint, batch.NextPosition, false}, nil) {
 			return false
 		}
 		r.reportSaved(ctx)
-		r.hasErasures = false
+		r.owesReport = false
 		batch.Changes = nil
 	}
 	return r.yield(batch, nil)
@@ -160,11 +162,14 @@ func (r *changeReader) deliver(ctx context.Context, batch ChangeBatch) bool {
 func (r *changeReader) reportSaved(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, reportTimeout)
 	defer cancel()
-	_, err := r.client.changes.Report(ctx, &reckonv1.ReportReaderRequest{
+	answer, err := r.client.changes.Report(ctx, &reckonv1.ReportReaderRequest{
 		Subscription: referTo(r.subscription), Reader: r.Name, Checkpoint: r.Checkpoint, CaughtUp: r.isCaughtUp,
 	})
 	if failure := asError(convertStatus(err)); failure != nil && failure.Reason != "" && !failure.Retryable() {
 		warnThrottled("a reader cannot report its checkpoint", slog.String("subscription", r.subscription), "error", failure)
+	}
+	if answer.GetShared() {
+		warnThrottled("a reader shares its subscription with another copy; give each copy its own", slog.String("subscription", r.subscription))
 	}
 	r.reportedAt = time.Now()
 }

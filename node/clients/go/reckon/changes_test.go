@@ -48,6 +48,16 @@ func TestErasureIsSavedBeforeCaughtUp(t *testing.T) {
 	equal(t, text, "a[{1}]a[]b[]")
 }
 
+func TestOnlyLaterEventsWaitForTheirReport(t *testing.T) {
+	follow := exchange[reckonv1.FollowChangesRequest, reckonv1.ChangeBatch]
+	text, _ := describeChanges(t, follow(t, nil, `> subscription {name: "s"}`,
+		`changes {event {version: 1}} checkpoint: "A" caught_up: true`, `changes {event {version: 1}} checkpoint: "B" caught_up: true`,
+		`changes {removal {}} checkpoint: "C" caught_up: true`, `changes {}`))
+	for emptyBatch, expected := range map[string]bool{"A[]": true, "B[]": false, "C[]": true} {
+		equal(t, strings.Contains(text, emptyBatch), expected)
+	}
+}
+
 func TestRefusalsOfChangesNameTheirCause(t *testing.T) {
 	_, err := describeChanges(t)
 	equal(t, strings.Contains(err.Error(), "0.2.4"), true)

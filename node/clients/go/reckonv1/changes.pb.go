@@ -589,7 +589,9 @@ func (x *ReportReaderRequest) GetErasureCheckpoint() string {
 }
 
 type ReportReaderResponse struct {
-	state         protoimpl.MessageState `protogen:"open.v1"`
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// Another copy reads this subscription too, so one of them can miss removed events or erasures unnoticed.
+	Shared        bool `protobuf:"varint,1,opt,name=shared,proto3" json:"shared,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -624,6 +626,13 @@ func (*ReportReaderResponse) Descriptor() ([]byte, []int) {
 	return file_reckon_v1_changes_proto_rawDescGZIP(), []int{7}
 }
 
+func (x *ReportReaderResponse) GetShared() bool {
+	if x != nil {
+		return x.Shared
+	}
+	return false
+}
+
 // The content of a checkpoint, which is this message in base64url. Programs should treat a checkpoint as opaque.
 type ReaderCheckpoint struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
@@ -645,6 +654,8 @@ type ReaderCheckpoint struct {
 	Erasures      *ErasureCursor `protobuf:"bytes,9,opt,name=erasures,proto3" json:"erasures,omitempty"`
 	// The newest event of the store when the reader last got a removal without a notice.
 	LastListing *HistoryMark `protobuf:"bytes,10,opt,name=last_listing,json=lastListing,proto3" json:"last_listing,omitempty"`
+	// Random, and the same in all checkpoints that follow from one empty checkpoint. 0 before version 0.2.5.
+	CopyId uint64 `protobuf:"fixed64,11,opt,name=copy_id,json=copyId,proto3" json:"copy_id,omitempty"`
 	// A hash of selector and partition. It is the last field, so a checkpoint that was cut off lacks it.
 	Selection     uint64 `protobuf:"fixed64,15,opt,name=selection,proto3" json:"selection,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -749,6 +760,13 @@ func (x *ReaderCheckpoint) GetLastListing() *HistoryMark {
 		return x.LastListing
 	}
 	return nil
+}
+
+func (x *ReaderCheckpoint) GetCopyId() uint64 {
+	if x != nil {
+		return x.CopyId
+	}
+	return 0
 }
 
 func (x *ReaderCheckpoint) GetSelection() uint64 {
@@ -964,8 +982,9 @@ const file_reckon_v1_changes_proto_rawDesc = "" +
 	"\tcaught_up\x18\x04 \x01(\bR\bcaughtUp\x122\n" +
 	"\aproblem\x18\x05 \x01(\v2\x18.reckon.v1.ReaderProblemR\aproblem\x122\n" +
 	"\x12erasure_checkpoint\x18\x06 \x01(\tH\x00R\x11erasureCheckpoint\x88\x01\x01B\x15\n" +
-	"\x13_erasure_checkpoint\"\x16\n" +
-	"\x14ReportReaderResponse\"\xe9\x03\n" +
+	"\x13_erasure_checkpoint\".\n" +
+	"\x14ReportReaderResponse\x12\x16\n" +
+	"\x06shared\x18\x01 \x01(\bR\x06shared\"\x82\x04\n" +
 	"\x10ReaderCheckpoint\x12#\n" +
 	"\rnext_position\x18\x01 \x01(\x04R\fnextPosition\x12\x18\n" +
 	"\ahistory\x18\x02 \x01(\x06R\ahistory\x127\n" +
@@ -980,7 +999,8 @@ const file_reckon_v1_changes_proto_rawDesc = "" +
 	"\x0elacks_removals\x18\b \x01(\bR\rlacksRemovals\x124\n" +
 	"\berasures\x18\t \x01(\v2\x18.reckon.v1.ErasureCursorR\berasures\x129\n" +
 	"\flast_listing\x18\n" +
-	" \x01(\v2\x16.reckon.v1.HistoryMarkR\vlastListing\x12\x1c\n" +
+	" \x01(\v2\x16.reckon.v1.HistoryMarkR\vlastListing\x12\x17\n" +
+	"\acopy_id\x18\v \x01(\x06R\x06copyId\x12\x1c\n" +
 	"\tselection\x18\x0f \x01(\x06R\tselection\"]\n" +
 	"\vHistoryMark\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\x04R\bposition\x12\x19\n" +

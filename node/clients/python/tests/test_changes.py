@@ -7,7 +7,7 @@ from grpc import StatusCode
 from test_core import BROKEN, Script
 
 import reckon
-from reckon.v1.changes_pb2 import ChangeBatch
+from reckon.v1.changes_pb2 import ChangeBatch, ReportReaderResponse
 
 FIRST, HEARTBEAT = ChangeBatch(checkpoint="a"), ChangeBatch()
 
@@ -49,6 +49,23 @@ def test_erasure_is_confirmed_before_caught_up() -> None:
     script = FailingReports(FIRST, part("1", checkpoint="b", caught_up=True))
     seen = [(len(it.changes), it.caught_up, script.sent[-1][0]) for it in islice(script.store.changes("s"), 3)]
     assert seen == [(0, False, ""), (1, False, ""), (0, True, "b")]
+
+
+def test_only_later_events_wait_for_their_report() -> None:
+    kinds = {"b": "event", "c": "event", "d": "removal"}
+    batches = [ChangeBatch(changes=[{kind: {}}], checkpoint=name, caught_up=True) for name, kind in kinds.items()]
+    script = FailingReports(FIRST, *batches)
+    seen = [(it.checkpoint, script.sent[-1][0]) for it in islice(script.store.changes("s"), 6) if it.caught_up]
+    assert seen == [("b", "b"), ("c", "b"), ("d", "d")]
+
+
+def test_shared_subscription_causes_a_warning(caplog: pytest.LogCaptureFixture) -> None:
+    class Shared(Script):
+        async def call(self, request: object, timeout_s: float) -> ReportReaderResponse:
+            return ReportReaderResponse(shared=True)
+
+    next(Shared(FIRST).store.changes("s"))
+    assert "another copy" in caplog.text
 
 
 def test_filter_failure_needs_a_callback():

@@ -78,15 +78,19 @@ export async function* changes<E extends EventBody>(
   const request = { subscription, checkpoint: options.checkpoint ?? "", upcast, acceptIncomplete, keepRemoved };
   let unfinished: Change<E>[] = [];
   let caughtUp = false;
-  let hasErasures = false;
+  let isFirstPass = true;
+  let owesReport = false;
   let reportDueMs = 0;
   const reportSaved = async () => {
     const method = v1.Changes.method.report;
     const report = encode(method.input, { subscription, reader, checkpoint: request.checkpoint, caughtUp });
-    await connection.unary(method, report, { signal, timeoutMs: REPORT_TIMEOUT_MS }).catch((error: unknown) => {
+    try {
+      const { shared } = await connection.unary(method, report, { signal, timeoutMs: REPORT_TIMEOUT_MS });
+      if (shared) warnThrottled(`${subject} shares its subscription with another copy`, "give each copy its own");
+    } catch (error) {
       if (error instanceof ReckonError && error.reason && !error.retryable)
         warnThrottled(`${subject} cannot report its checkpoint`, error.message);
-    });
+    }
     reportDueMs = performance.now() + REPORT_INTERVAL_MS;
   };
   const onOpen = () => (unfinished = []);
@@ -103,14 +107,16 @@ export async function* changes<E extends EventBody>(
       request.checkpoint = message.checkpoint;
       caughtUp = message.caughtUp;
       const { checkpoint, nextPosition } = message;
-      hasErasures ||= unfinished.some((it) => it.kind === "erasure");
-      if (caughtUp && hasErasures) {
-        // A program may end when it has caught up, so the store must first learn that the erasures are saved.
+      owesReport ||= unfinished.some((it) => isFirstPass || it.kind !== "event");
+      isFirstPass &&= !caughtUp;
+      if (caughtUp && owesReport) {
+        // A program may end when it has caught up, so the store must first learn what is saved. After the first pass,
+        // events wait for the next report: one for each batch would slow the reader.
         yield { changes: unfinished, checkpoint, nextPosition, caughtUp: false };
         await reportSaved();
         if (connection.isStopped(signal)) return;
         unfinished = [];
-        hasErasures = false;
+        owesReport = false;
       }
       yield { changes: unfinished, checkpoint, nextPosition, caughtUp };
       unfinished = [];

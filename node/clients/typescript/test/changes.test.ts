@@ -35,6 +35,19 @@ test("erasure is saved before caught up", async (t) => {
   assert.equal(requests[0]?.keepRemoved, true);
 });
 
+test("only later events wait for their report", async (t) => {
+  const event = { kind: { case: "event" as const, value: {} } };
+  const removal = { kind: { case: "removal" as const, value: {} } };
+  const answers = [event, event, removal].map((it, n) => ({ changes: [it], checkpoint: String(n), caughtUp: true }));
+  const { store } = await scripted(t, v1.Changes.method.follow, [{ answers }]);
+  const sizes: number[] = [];
+  for await (const batch of store.changes("s")) {
+    sizes.push(batch.changes.length);
+    if (batch.caughtUp && batch.checkpoint === "2") break;
+  }
+  assert.deepEqual(sizes, [1, 0, 1, 1, 0]);
+});
+
 test("refusals of changes name their cause", async (t) => {
   const { store } = await scripted(t, v1.Changes.method.follow, [
     { error: { code: status.UNIMPLEMENTED } },

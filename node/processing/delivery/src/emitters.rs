@@ -15,11 +15,12 @@ use tokio::sync::{Mutex, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::copies::{Copies, CopiesKey};
 use crate::definition::DefinitionError;
 use crate::emitter::{Context, Emitter, EmitterError, EmitterHandle, Order, Running};
 use crate::health::{self, HealthError};
 use crate::interests::Interests;
-use crate::readers::{ReaderDelays, Readers};
+use crate::readers::{ReaderDelays, Readers, add_reason};
 use crate::recorder::Recorder;
 use crate::removals;
 
@@ -44,6 +45,7 @@ struct Leading {
     active: HashMap<String, EmitterHandle>,
     /// By the id of their subscription.
     readers: HashMap<u64, Readers>,
+    copies: Copies,
 }
 
 /// Why a subscription has no emitter on this node.
@@ -132,6 +134,15 @@ impl Emitters {
         readers.entry(id).or_default().note(report, now);
     }
 
+    /// Records the copy that has saved a checkpoint. Returns whether another copy reads the subscription too.
+    pub async fn note_copy(&self, state: &SubscriptionState, saved: v1::ReaderCheckpoint) -> bool {
+        let copies = &mut self.0.leading.lock().await.copies;
+        let key = copies_key(state);
+        copies
+            .prune_before(key, || self.registered().iter().map(|(_, it)| copies_key(it)).collect());
+        copies.note(key, saved, Instant::now())
+    }
+
     /// Whether a reader of changes uses the subscription. Below feature level 9, only a recent report shows that.
     pub async fn has_reader(&self, state: &SubscriptionState) -> bool {
         state.reader.is_some() || self.0.leading.lock().await.readers.contains_key(&state.id)
@@ -183,6 +194,11 @@ impl Emitters {
         let mut health = health::health(&definition, state, running, lag, now_us);
         ReaderDelays { erasure_ms, removal_ms, is_silent, has_consumer }
             .add_to(&mut health, definition.ack_timeout_ms);
+        let erasure_revision = self.0.member.reader().keys().erasure_revision();
+        let copies = &self.0.leading.lock().await.copies;
+        if let Some(warning) = copies.warning(copies_key(state), erasure_revision, Instant::now()) {
+            add_reason(&mut health, warning);
+        }
         Ok(health)
     }
 
@@ -209,6 +225,10 @@ impl Emitters {
             *leading = Leading { term: term.unwrap_or_default(), ..Leading::default() };
         }
     }
+}
+
+const fn copies_key(state: &SubscriptionState) -> CopiesKey {
+    (state.id, state.generation)
 }
 
 /// Stops the emitters when this node is no longer the leader, or is the leader of a new term: another node may have

@@ -99,11 +99,15 @@ impl ReaderDelays {
         } else {
             return;
         };
-        if !health.reason.is_empty() {
-            health.reason.push_str("; ");
-        }
-        health.reason.push_str(reason);
+        add_reason(health, reason);
     }
+}
+
+pub fn add_reason(health: &mut v1::SubscriptionHealth, reason: &str) {
+    if !health.reason.is_empty() {
+        health.reason.push_str("; ");
+    }
+    health.reason.push_str(reason);
 }
 
 #[cfg(test)]

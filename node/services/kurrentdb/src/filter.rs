@@ -24,7 +24,7 @@ pub struct Filter {
 }
 
 /// A compiled filter.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct Matcher {
     filter: Filter,
     conditions: Conditions,

@@ -3,7 +3,7 @@
 mod archives;
 mod erasure;
 mod levels;
-mod links;
+pub mod links;
 mod schemas;
 mod sweeps;
 mod transfer;

@@ -1,22 +1,31 @@
 //! Catch-up subscriptions that resume before removed events.
 
-use reckon_testkit::{eventually, reckon};
+use reckon_testkit::reckon;
 
-use super::caller::{ANY, events, from};
+use super::caller::{ANY, events, from, with_prefixes};
 use super::one_node;
+use crate::data::links::wait_for_metric;
 
-#[tokio::test]
-async fn resumed_subscription_logs_skipped_events() {
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn resumed_subscription_counts_only_selected_skips() {
     let (store, caller) = one_node(&[]).await;
     let node = &store.nodes[0];
-    for (stream, revision) in [("complete", 1), ("lacking", 0)] {
+    for stream in ["kept", "complete", "lacking"] {
         caller.append(stream, ANY, events(3)).await;
-        reckon(node, &["stream", "truncate", stream, "--before", "2", "--yes"]);
-        caller.subscribe(from(stream, revision)).await;
     }
-    let warning = eventually("the node warns", || async {
-        let log = std::fs::read_to_string(node.data.with_extension("log")).unwrap();
-        log.lines().find(|line| line.contains("skips removed events")).map(str::to_owned)
-    });
-    assert!(warning.await.contains("lacking"));
+    reckon(node, &["stream", "truncate", "complete", "--before", "2", "--yes"]);
+    reckon(node, &["stream", "delete", "lacking", "--yes"]);
+    let filtered = |prefixes| with_prefixes(from("$all", 1), prefixes);
+    let metric = |certainty| format!("reckon_kurrentdb_skips_total{{certainty=\"{certainty}\"");
+    for options in [from("complete", 1), filtered("kept"), filtered("kept other")] {
+        caller.subscribe(options).await;
+    }
+    wait_for_metric(node, &metric("possible"), |it| it == 1).await;
+    wait_for_metric(node, &metric("certain"), |it| it == 0).await;
+    for options in
+        [from("lacking", 0), from("$all", 1), filtered("lack"), filtered("complete lack")]
+    {
+        caller.subscribe(options).await;
+    }
+    wait_for_metric(node, &metric("certain"), |it| it == 4).await;
 }

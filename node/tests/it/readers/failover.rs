@@ -17,6 +17,11 @@ async fn check(fail: fn(&NodeProcess, &NodeProcess)) {
     store.nodes.swap(0, leader);
     let [leader, follower, _] = &store.nodes[..] else { unreachable!() };
     run(leader, "subscription create s --all");
+    eventually("the follower can name the other members", || async {
+        let view = follower.health().health(v1::HealthRequest {}).await.ok()?.into_inner();
+        (view.members.len() == 2).then_some(())
+    })
+    .await;
     let client = Client::new(Options::new([follower.endpoint()])).unwrap();
     let mut reader = Reader::new(&client, "s");
     let mut call = reader.open();
@@ -42,9 +47,9 @@ async fn client_watch_follows_the_membership() {
             return view.members.len();
         }
     };
-    assert_eq!(count_members().await, 2);
+    while count_members().await != 2 {}
     run(node, &format!("members remove {} --yes", store.nodes[(leader + 1) % 3].name));
-    assert_eq!(count_members().await, 1);
+    while count_members().await != 1 {}
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

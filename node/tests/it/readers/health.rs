@@ -103,3 +103,29 @@ async fn deletion_for_a_dead_reader_is_named() {
     let [health] = &unhealthy.await[..] else { panic!("only one reader owes the deletion") };
     assert!(health.name == "deleted" && health.reason.contains("deletion"), "{health:?}");
 }
+
+#[tokio::test]
+async fn second_copy_of_a_subscription_is_named() {
+    let store = Store::start(1);
+    store.at_newest_level().await;
+    let client = store.connect();
+    for command in
+        ["append a --type T", "subscription create one --all", "subscription create two --all"]
+    {
+        run(&store.nodes[0], command);
+    }
+    let mut readers = ["one", "one", "two", "two"].map(|name| Reader::new(&client, name));
+    readers[0].catch_up().await;
+    // Two processes of one copy.
+    readers[1].request = readers[0].request.clone();
+    for reader in &mut readers {
+        reader.catch_up().await;
+    }
+    let unhealthy = eventually("both copies and the health warn", || async {
+        assert!(!readers[0].report(None).await && !readers[1].report(None).await);
+        let are_told = [readers[2].report(None).await, readers[3].report(None).await];
+        Some(find_unhealthy(&client).await).filter(|it| are_told == [true; 2] && !it.is_empty())
+    });
+    let [health] = &unhealthy.await[..] else { panic!("only one subscription has two copies") };
+    assert!(health.name == "two" && health.reason.contains("several copies"), "{health:?}");
+}

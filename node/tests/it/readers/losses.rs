@@ -90,6 +90,18 @@ async fn selector_on_data_hides_other_streams() {
 }
 
 #[tokio::test]
+async fn release_of_unselected_data_is_no_loss() {
+    let store = start_store().await;
+    let node = &store.nodes[0];
+    let mut reader = subscribe(&store, ON_DATA);
+    run(node, APPEND);
+    assert_eq!(reader.catch_up().await, "mine@0");
+    run(node, r#"append mine --type Mine --data {"n":2}"#);
+    run(node, RELEASE);
+    assert_eq!(reader.catch_up().await, "mine<2");
+}
+
+#[tokio::test]
 async fn peek_shows_unprocessed_held_events() {
     let store = start_store().await;
     let node = &store.nodes[0];

@@ -34,9 +34,13 @@ impl Reader {
 
     async fn read(&mut self, call: &mut Changes) -> Result<String, Error> {
         let mut found = Vec::new();
+        let deadline = tokio::time::Instant::now() + DEADLINE;
         loop {
-            let next = tokio::time::timeout(DEADLINE, call.next()).await.unwrap();
-            let (Changed::Opened(batch) | Changed::Batch(batch)) = next.unwrap()?;
+            let next = tokio::time::timeout_at(deadline, call.next()).await.unwrap();
+            let (Changed::Opened(batch) | Changed::Batch(batch)) = match next.unwrap() {
+                Err(Error::GaveUp { .. }) => continue,
+                next => next?,
+            };
             found.extend(batch.incomplete.then(|| "incomplete".to_owned()));
             found.extend(batch.changes.into_iter().map(|change| match change.kind.unwrap() {
                 Kind::Event(event) => format!("{}@{}", event.stream_id, event.version),
@@ -50,14 +54,15 @@ impl Reader {
         }
     }
 
-    async fn report(&self, erasure_checkpoint: Option<&str>) {
+    /// Returns whether another copy shares the subscription.
+    async fn report(&self, erasure_checkpoint: Option<&str>) -> bool {
         let report = v1::ReportReaderRequest {
             subscription: self.request.subscription.clone(),
             checkpoint: self.request.checkpoint.clone(),
             erasure_checkpoint: erasure_checkpoint.map(str::to_owned),
             ..Default::default()
         };
-        self.client.report_reader(report).await.unwrap();
+        self.client.report_reader(report).await.unwrap().shared
     }
 }
 

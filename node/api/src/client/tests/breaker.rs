@@ -147,3 +147,21 @@ async fn dropped_client_ends_its_watch() {
     drop(clone);
     until(|| health.listeners() == 0).await;
 }
+
+#[tokio::test]
+async fn named_leader_of_another_store_is_ignored() {
+    let start = async |cluster_id: &str, acts: Vec<Act>| {
+        let health = Checkup::start([]).await;
+        let view = v1::HealthResponse { cluster_id: cluster_id.to_owned(), ..Default::default() };
+        health.tell(Message::Current(view));
+        Scripted::start_with(Arc::default(), acts, Some(&health)).await
+    };
+    for (cluster_id, appends) in [("own", 1), ("foreign", 0), ("", 0)] {
+        let leader = start(cluster_id, Vec::new()).await;
+        let hint = Act::Refuse(Reason::NotLeader, vec![("leader", leader.address.to_string())]);
+        let follower = start("own", vec![hint]).await;
+        let options = Options::new([follower.address.to_string()]);
+        fill(&Client::new(options).unwrap(), &["a"], 1).await;
+        assert_eq!(leader.calls().len(), appends, "{cluster_id}");
+    }
+}

@@ -63,6 +63,14 @@ pub struct Needed {
     pub subscription: Arc<str>,
 }
 
+/// The events of one stream that a subscription needs.
+#[derive(Debug)]
+pub(super) struct NeededEvents {
+    pub count: u64,
+    /// From the first to the last of them.
+    pub versions: Range<u64>,
+}
+
 impl Needs {
     /// Compiles the definitions of all subscriptions: do not call it on a thread that drives requests.
     pub fn read(reader: &StateReader) -> Result<Self, NeedsError> {
@@ -116,29 +124,31 @@ impl Needs {
         reader: &StateReader,
         stream_id: &str,
         versions: Range<u64>,
-    ) -> Result<BTreeMap<Arc<str>, u64>, ReadError> {
-        let mut counts = BTreeMap::<_, u64>::new();
+    ) -> Result<BTreeMap<Arc<str>, NeededEvents>, ReadError> {
+        let mut counts = BTreeMap::new();
+        let mut add = |subscription: &Arc<str>, needed: Range<u64>| {
+            let first = NeededEvents { count: 0, versions: needed.clone() };
+            let sum = counts.entry(Arc::clone(subscription)).or_insert(first);
+            sum.versions = sum.versions.start.min(needed.start)..sum.versions.end.max(needed.end);
+            sum.count =
+                (sum.count + needed.end - needed.start).min(sum.versions.end - sum.versions.start);
+        };
         for (number, holders) in self.holders.groups_of(stream_id).filter(|_| !versions.is_empty())
         {
             let group = self.of_group(reader, number, holders)?;
-            for (_, subscription) in group.single_events(stream_id, &versions) {
-                *counts.entry(Arc::clone(subscription)).or_default() += 1;
+            for (version, subscription) in group.single_events(stream_id, &versions) {
+                add(subscription, version..version + 1);
             }
             for unread in &group.unread {
-                let mut events = 0;
                 unread.visit_needed(reader, stream_id, &versions, &mut |needed| {
-                    events += needed.end - needed.start;
+                    add(&unread.subscription, needed);
                     ControlFlow::Continue(())
                 })?;
-                if events > 0 {
-                    *counts.entry(Arc::clone(&unread.subscription)).or_default() += events;
-                }
             }
             for (subscription, position) in &group.rest {
                 let from = reader.first_version_from(stream_id, *position)?.max(versions.start);
                 if from < versions.end {
-                    let count = counts.entry(Arc::clone(subscription)).or_default();
-                    *count = (*count + versions.end - from).min(versions.end - versions.start);
+                    add(subscription, from..versions.end);
                 }
             }
         }

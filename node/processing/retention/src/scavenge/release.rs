@@ -190,11 +190,11 @@ fn choose_in_stream(
     let position_of =
         |version| event_from(reader, &stream_id, version).map(|it| it.map_or(0, |it| it.position));
     let mut skipped = Vec::new();
-    for (holder, events) in needs.count_in(reader, &stream_id, start..forced)? {
+    for (holder, needed) in needs.count_in(reader, &stream_id, start..forced)? {
         let events = Dropped {
-            first_position: position_of(start)?,
-            last_position: position_of(forced - 1)?,
-            events,
+            first_position: position_of(needed.versions.start)?,
+            last_position: position_of(needed.versions.end - 1)?,
+            events: needed.count,
         };
         skipped.push(Skipped { holder: holder.to_string(), events });
     }

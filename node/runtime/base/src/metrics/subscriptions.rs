@@ -69,9 +69,15 @@ const FAILURES: Definition = Definition::counter(
 
 const FOLLOWERS: Definition =
     Definition::gauge("reckon_followers", &[], "Open Follow calls on this node, leader or not");
+const KURRENTDB_SKIPS: Definition = Definition::counter(
+    "reckon_kurrentdb_skips_total",
+    &["certainty"],
+    "Catch-up subscriptions of KurrentDB clients that skipped removed events: certain, or possible (their filter may \
+     not select these events)",
+);
 
 /// These metrics in the order of the reference.
-pub(super) const ALL: [&Definition; 12] = [
+pub(super) const ALL: [&Definition; 13] = [
     &SUBSCRIPTIONS,
     &CONSUMERS,
     &EVENTS,
@@ -84,6 +90,7 @@ pub(super) const ALL: [&Definition; 12] = [
     &STALLED,
     &FAILURES,
     &FOLLOWERS,
+    &KURRENTDB_SKIPS,
 ];
 
 type ByType = GaugeFamily<1>;
@@ -124,6 +131,7 @@ pub struct SubscriptionMetrics {
     stalled: ByType,
     failures: CounterFamily<1>,
     followers: Gauge64,
+    kurrentdb_skips: CounterFamily<1>,
     total_lag: Arc<Mutex<Option<u64>>>,
 }
 
@@ -143,6 +151,9 @@ pub struct SubscriptionsView {
 
 impl SubscriptionMetrics {
     pub(super) fn new(registry: &Registry) -> Self {
+        let kurrentdb_skips: CounterFamily<1> = KURRENTDB_SKIPS.register(registry);
+        // An alert sees the first increase only if the series exists before it.
+        kurrentdb_skips.with(["certain"]).reset();
         Self {
             subscriptions: SUBSCRIPTIONS.register(registry),
             consumers: CONSUMERS.register(registry),
@@ -156,6 +167,7 @@ impl SubscriptionMetrics {
             stalled: STALLED.register(registry),
             failures: FAILURES.register(registry),
             followers: FOLLOWERS.register(registry),
+            kurrentdb_skips,
             total_lag: Arc::default(),
         }
     }
@@ -209,6 +221,11 @@ impl SubscriptionMetrics {
     pub fn count_follower(&self) -> FollowerObserved {
         self.followers.inc();
         FollowerObserved(self.followers.clone())
+    }
+
+    /// Counts a catch-up subscription of a KurrentDB client that skips removed events.
+    pub fn count_kurrentdb_skip(&self, is_certain: bool) {
+        self.kurrentdb_skips.with([if is_certain { "certain" } else { "possible" }]).inc();
     }
 
     /// Counts a failure that stopped the delivery of a subscription.

@@ -87,7 +87,9 @@ pub fn resume(
                 ..saved
             });
         }
-        (_, None) => return Ok(first(member, state)),
+        (_, None) => {
+            return Ok(ReaderCheckpoint { copy_id: saved.copy_id, ..first(member, state) });
+        }
         (Verdict::AfterLastChange, Some(last)) => {
             return Ok(ReaderCheckpoint {
                 history,

@@ -39,18 +39,19 @@ pub struct Feed {
 }
 
 impl Feed {
-    /// Also returns the first batch.
+    /// Also returns the first batch. A reader without a checkpoint gets `copy_id`.
     pub fn open(
         member: Arc<Member>,
         state: &SubscriptionState,
         request: &v1::FollowChangesRequest,
         upcasts: Option<Upcasting>,
+        copy_id: u64,
     ) -> Result<(Self, v1::ChangeBatch), Status> {
         let compile =
             || Definition::of(state).map_err(|error| Reason::Internal.plain(error.to_string()));
         let Definition { selector, message, .. } = compile()?;
         let mut checkpoint = match checkpoint::parse(&request.checkpoint)? {
-            None => checkpoint::first(&member, state),
+            None => v1::ReaderCheckpoint { copy_id, ..checkpoint::first(&member, state) },
             Some(saved) => checkpoint::resume(&member, state, saved)?,
         };
         let losses = Losses::new(

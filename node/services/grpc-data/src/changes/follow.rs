@@ -45,8 +45,9 @@ impl ChangesService {
         let upcasts = self.upcasts.admit(request.upcast, &member, deadline).await?;
         let found = find(&member.reader(), request.subscription.as_ref())?;
         let (reading, state) = (Arc::clone(&member), Arc::clone(&found.state));
+        let (_time, copy_id) = (self.admission.node().environment().new_id)().as_u64_pair();
         let opened = admission::read_state(&member, deadline, move |_| {
-            Ok(Feed::open(reading, &state, &request, upcasts))
+            Ok(Feed::open(reading, &state, &request, upcasts, copy_id))
         });
         let (feed, first) = opened.await??;
         let call = Call {

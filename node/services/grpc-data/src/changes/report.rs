@@ -25,9 +25,10 @@ impl ChangesService {
         let found = find(&reader, report.subscription.as_ref())?;
         let state = &found.state;
         let saved = verify(&leading, state, &report.checkpoint).await?;
+        let is_working = report.problem.as_ref().is_none_or(|it| it.is_warning);
         let erased = match &report.erasure_checkpoint {
             Some(text) => verify(&leading, state, text).await?,
-            None => saved.filter(|_| report.problem.as_ref().is_none_or(|it| it.is_warning)),
+            None => saved.filter(|_| is_working),
         };
         let cursor = erased.and_then(|it| it.erasures);
         if leading.member.levels().current() >= FeatureLevel::READERS
@@ -46,8 +47,17 @@ impl ChangesService {
             let ack = v1::AckRequest { subscription: report.subscription.clone(), upto };
             self.subscriptions.ack_here(leading, ack).await?;
         }
+        // A stuck process may report a copy that no longer exists. A copy without changes has no data.
+        let copy =
+            saved.filter(|it| is_working && it.history == history && it.last_change.is_some());
+        let shared = match copy {
+            Some(saved) => {
+                emitters.note_copy(state, v1::ReaderCheckpoint { erasures: cursor, ..saved }).await
+            }
+            None => false,
+        };
         emitters.note_reader(state.id, report).await;
-        Ok(v1::ReportReaderResponse {})
+        Ok(v1::ReportReaderResponse { shared })
     }
 }
 

@@ -6,6 +6,7 @@ mod event;
 mod firsts;
 mod page;
 mod presenter;
+mod skips;
 mod subscription;
 
 pub use event::{Event, Fields};
@@ -39,7 +40,7 @@ pub enum Place {
 }
 
 /// A source with its compiled filter.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 struct Selection {
     source: Source,
     matcher: Option<Matcher>,

@@ -1,5 +1,6 @@
 //! A catch-up subscription. It reads the stored events like a read, and then continues with a follower stream.
 
+use std::sync::Arc;
 use std::vec;
 
 use futures::future::{BoxFuture, pending};
@@ -14,6 +15,7 @@ use reckon_requests::answer::Pages;
 use tonic::{Request, Status};
 
 use super::cursor::{Cursor, Range};
+use super::skips::Skips;
 use super::{Event, ORIGIN, Page, PageBuilder, Place, Presenter, Selection};
 use crate::refusal::stream_deleted;
 use crate::source::Source;
@@ -28,6 +30,9 @@ struct Subscription {
     /// `None`: the cursor still returns events.
     follower: Option<Pages<v1::FollowResponse>>,
     presenter: Presenter,
+    skips: Arc<Skips>,
+    /// The client has named its last event. Otherwise it expects none of the earlier removed ones.
+    is_resumed: bool,
     unsent: vec::IntoIter<Event>,
     /// The next version of a stream, or else the next position.
     next: u64,
@@ -87,6 +92,8 @@ pub(super) async fn open(
     let mut subscription = Box::new(Subscription {
         store: store.clone(),
         next: if place == Place::End { end_of(&cursor) } else { from },
+        skips: Arc::new(Skips::new(store.clone(), cursor.selection.clone())),
+        is_resumed: matches!(place, Place::At(_)) && from > 0,
         cursor,
         follower: None,
         presenter,
@@ -104,10 +111,10 @@ pub(super) async fn open(
             .follow(subscription.cursor.last_version.is_none() && subscription.is_of_stream())
             .await?;
     }
-    if matches!(place, Place::At(_)) && from > 0 {
+    if subscription.is_resumed {
         let request = subscription.to_request(v1::read_from::Kind::At(from));
-        let stream = subscription.cursor.selection.source.name().to_owned();
-        task::spawn(log_removed(store.clone(), stream, request));
+        let skips = Arc::clone(&subscription.skips);
+        task::spawn(async move { skips.check_start(request).await });
     }
     let text = (store.admission.node().environment().new_id)().to_string();
     let mut first = PageBuilder::default();
@@ -119,20 +126,6 @@ pub(super) async fn open(
         Ok(Some((subscription.next_page().await?, subscription)))
     });
     Ok(stream::iter([Ok(first.finish())]).chain(pages).boxed())
-}
-
-/// The protocol cannot report removed events, and its clients would repeat a refused call without end.
-async fn log_removed(store: Store, stream: String, request: v1::FollowRequest) {
-    let Ok(mut follower) = store.subscriptions.follow(Request::new(request)).await else { return };
-    if let Some(Ok(v1::FollowResponse { message: Some(Message::Header(header)) })) =
-        follower.next().await
-        && header.left_out.is_some_and(|it| it.removed.is_some())
-    {
-        tracing::warn!(
-            stream,
-            "a catch-up subscription of a KurrentDB client skips removed events"
-        );
-    }
 }
 
 /// The first version or position that a cursor does not cover.
@@ -182,7 +175,11 @@ impl Subscription {
     /// Waits for the next events, or for progress without events.
     async fn receive(&mut self, page: &mut PageBuilder) -> Result<(), Status> {
         let Some(follower) = &mut self.follower else {
-            match self.cursor.next().await? {
+            let batch = self.cursor.next().await?;
+            if let Some(batch) = batch.as_ref().filter(|_| self.is_resumed) {
+                self.skips.check_batch(&batch.notes).await;
+            }
+            match batch {
                 Some(ReadBatch {
                     notes: v1::EventBatch { continue_at: Some(position), .. },
                     ..
@@ -214,6 +211,7 @@ impl Subscription {
             .message
         {
             Some(Message::Events(batch)) => {
+                self.skips.check_batch(&batch).await;
                 let events: Vec<_> = batch.events.into_iter().map(Event::from).collect();
                 self.unsent = events.into_iter();
             }

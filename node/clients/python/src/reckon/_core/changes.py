@@ -59,7 +59,8 @@ class Changes(EndlessCursor[ChangeBatch]):
         self._has_callback = on_incomplete is not None
         self._has_begun = self._is_caught_up = False
         self._unfinished: list[Event | Removal | Erasure] = []
-        self._has_erasures = False
+        self._owes_report = False
+        self._is_first_pass = True
         self._postponed: changes_pb2.ChangeBatch | None = None
         self._report_due_s = caller.transport.now_s()
 
@@ -95,10 +96,12 @@ class Changes(EndlessCursor[ChangeBatch]):
         if message.HasField("filter_failures"):
             self._report(IncompleteError(filter_failures=message.filter_failures))
         self._unfinished += map(_decode_change, message.changes)
-        self._has_erasures |= any(it.HasField("erased_key_id") for it in message.changes)
-        if message.caught_up and self._has_erasures:
-            # A program may end when it has caught up, so the store must first learn that the erasures are saved.
-            self._has_erasures = False
+        self._owes_report |= any(self._is_first_pass or not it.HasField("event") for it in message.changes)
+        self._is_first_pass &= not message.caught_up
+        if message.caught_up and self._owes_report:
+            # A program may end when it has caught up, so the store must first learn what is saved. After the first
+            # pass, events wait for the next report: one for each batch would slow the reader.
+            self._owes_report = False
             self._postponed = changes_pb2.ChangeBatch(
                 checkpoint=message.checkpoint, next_position=message.next_position, caught_up=True
             )
@@ -116,7 +119,9 @@ class Changes(EndlessCursor[ChangeBatch]):
             subscription=self._request.subscription, reader=self._name, checkpoint=checkpoint, caught_up=caught_up
         )
         try:
-            await self._caller.transport.call(report, limits.REPORT_TIMEOUT_S)
+            answer = await self._caller.transport.call(report, limits.REPORT_TIMEOUT_S)
+            if answer.shared:
+                warn_throttled(f"{self._subject} shares its subscription with another copy", "give each copy its own")
         except ReckonError as error:
             if error.reason and not error.retryable:
                 warn_throttled(f"{self._subject} cannot report its checkpoint", str(error))

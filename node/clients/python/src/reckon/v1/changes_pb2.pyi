@@ -102,11 +102,13 @@ class ReportReaderRequest(_message.Message):
     def __init__(self, subscription: _Optional[_Union[_subscriptions_pb2.SubscriptionRef, _Mapping]] = ..., reader: _Optional[str] = ..., checkpoint: _Optional[str] = ..., caught_up: bool = ..., problem: _Optional[_Union[_subscriptions_pb2.ReaderProblem, _Mapping]] = ..., erasure_checkpoint: _Optional[str] = ...) -> None: ...
 
 class ReportReaderResponse(_message.Message):
-    __slots__ = ()
-    def __init__(self) -> None: ...
+    __slots__ = ("shared",)
+    SHARED_FIELD_NUMBER: _ClassVar[int]
+    shared: bool
+    def __init__(self, shared: bool = ...) -> None: ...
 
 class ReaderCheckpoint(_message.Message):
-    __slots__ = ("next_position", "history", "last_change", "newest", "start_from", "started_at", "removals_from", "lacks_removals", "erasures", "last_listing", "selection")
+    __slots__ = ("next_position", "history", "last_change", "newest", "start_from", "started_at", "removals_from", "lacks_removals", "erasures", "last_listing", "copy_id", "selection")
     NEXT_POSITION_FIELD_NUMBER: _ClassVar[int]
     HISTORY_FIELD_NUMBER: _ClassVar[int]
     LAST_CHANGE_FIELD_NUMBER: _ClassVar[int]
@@ -117,6 +119,7 @@ class ReaderCheckpoint(_message.Message):
     LACKS_REMOVALS_FIELD_NUMBER: _ClassVar[int]
     ERASURES_FIELD_NUMBER: _ClassVar[int]
     LAST_LISTING_FIELD_NUMBER: _ClassVar[int]
+    COPY_ID_FIELD_NUMBER: _ClassVar[int]
     SELECTION_FIELD_NUMBER: _ClassVar[int]
     next_position: int
     history: int
@@ -128,8 +131,9 @@ class ReaderCheckpoint(_message.Message):
     lacks_removals: bool
     erasures: ErasureCursor
     last_listing: HistoryMark
+    copy_id: int
     selection: int
-    def __init__(self, next_position: _Optional[int] = ..., history: _Optional[int] = ..., last_change: _Optional[_Union[HistoryMark, _Mapping]] = ..., newest: _Optional[_Union[HistoryMark, _Mapping]] = ..., start_from: _Optional[_Union[_subscription_pb2.StartFrom, _Mapping]] = ..., started_at: _Optional[int] = ..., removals_from: _Optional[int] = ..., lacks_removals: bool = ..., erasures: _Optional[_Union[ErasureCursor, _Mapping]] = ..., last_listing: _Optional[_Union[HistoryMark, _Mapping]] = ..., selection: _Optional[int] = ...) -> None: ...
+    def __init__(self, next_position: _Optional[int] = ..., history: _Optional[int] = ..., last_change: _Optional[_Union[HistoryMark, _Mapping]] = ..., newest: _Optional[_Union[HistoryMark, _Mapping]] = ..., start_from: _Optional[_Union[_subscription_pb2.StartFrom, _Mapping]] = ..., started_at: _Optional[int] = ..., removals_from: _Optional[int] = ..., lacks_removals: bool = ..., erasures: _Optional[_Union[ErasureCursor, _Mapping]] = ..., last_listing: _Optional[_Union[HistoryMark, _Mapping]] = ..., copy_id: _Optional[int] = ..., selection: _Optional[int] = ...) -> None: ...
 
 class HistoryMark(_message.Message):
     __slots__ = ("position", "epoch_us", "id_hash")
