@@ -4555,6 +4555,12 @@ pub struct CoveredEvents {
     /// The store cannot tell whether a removed event was selected. This is not an error.
     #[prost(bool, tag = "23")]
     pub doubt: bool,
+    /// Why the fold has ignored its snapshot or, with `snapshot_version`, has used it unchecked. Empty: neither.
+    #[prost(string, tag = "24")]
+    pub snapshot_notice: ::prost::alloc::string::String,
+    /// Only for a fold with `upcast`: the metadata for a snapshot of its state, a JSON object that records the upcasts.
+    #[prost(string, tag = "25")]
+    pub snapshot_metadata: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct UpcastFailures {
@@ -4598,7 +4604,8 @@ pub struct AggregateRequest {
     pub tagged: bool,
     /// Begins with the latest snapshot within `to_version` and `until_us`. If there is none, begins with `initial_state`
     /// and the first event. Only for a left fold of one stream without a lower bound. SNAPSHOT_NOT_FOUND: events are
-    /// removed that no such snapshot includes.
+    /// removed that no such snapshot includes. A snapshot of other upcasts is ignored; one of unknown upcasts is used only
+    /// if events are removed.
     #[prost(bool, tag = "5")]
     pub from_snapshot: bool,
     /// With `from_snapshot`: considers only snapshots with this schema version.

@@ -18,6 +18,8 @@ pub mod proxy;
 mod reason;
 mod schedule;
 pub mod selector;
+#[doc(hidden)]
+pub mod snapshot_record;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod text;
@@ -39,7 +41,7 @@ pub mod v1 {
     pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("../generated/descriptors.bin");
 }
 
-// Compiles the Rust example of the manual.
+// Compiles the Rust examples of the manual.
 #[cfg(doctest)]
 #[doc = include_str!("../../docs/clients.md")]
 pub struct ClientsPage;

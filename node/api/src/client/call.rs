@@ -139,7 +139,7 @@ impl Client {
         F: Fn(Target, Duration) -> A,
         A: Future<Output = Result<T, Error>>,
     {
-        let Shared { options, endpoints, notices } = &*self.shared;
+        let Shared { options, endpoints, notices, .. } = &*self.shared;
         notices.start_watch(options, endpoints);
         let deadline = Instant::now() + options.deadline;
         let mut backoff = Backoff::new(options.backoff_first, options.backoff_max);

@@ -24,8 +24,10 @@ mod channel;
 mod consumer;
 mod count;
 mod credentials;
+mod decide;
 mod endpoints;
 mod error;
+mod event_data;
 mod fallback;
 mod follow;
 mod health;
@@ -53,6 +55,7 @@ mod telling;
 mod token;
 mod transfer;
 mod unreported;
+mod warnings;
 mod watch;
 
 pub use append::Expect;
@@ -64,6 +67,7 @@ pub use consumer::{
     Consumed, Consumer, ConsumerOptions, Consumption, IntoSettlement, Progress, Settlement,
 };
 pub use credentials::Credentials;
+pub use decide::{BoxError, DecideError, Decision, Fold, FoldError, Folded};
 pub use error::{Error, Outcome};
 pub use follow::{Followed, Following};
 pub use options::{Options, OptionsError, endpoint_uri};
@@ -74,6 +78,7 @@ pub use watch::{Watched, Watching};
 
 use std::sync::Arc;
 
+use decide::Comparisons;
 use endpoints::Endpoints;
 use notices::Notices;
 use tonic::{Code, Response};
@@ -108,6 +113,7 @@ struct Shared {
     options: Options,
     endpoints: Arc<Endpoints>,
     notices: Notices,
+    comparisons: Comparisons,
 }
 
 impl Client {
@@ -145,7 +151,13 @@ impl Client {
         credentials: Credentials,
     ) -> Result<Self, OptionsError> {
         let endpoints = Arc::new(Endpoints::new(&options, tunnel, credentials)?);
-        Ok(Self { shared: Arc::new(Shared { options, endpoints, notices: Notices::default() }) })
+        let shared = Shared {
+            options,
+            endpoints,
+            notices: Notices::default(),
+            comparisons: Comparisons::default(),
+        };
+        Ok(Self { shared: Arc::new(shared) })
     }
 
     /// The options of this client.

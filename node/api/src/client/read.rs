@@ -5,6 +5,7 @@
 //! not return later events: events that were appended after the first opening are filtered out.
 
 use std::pin::Pin;
+use std::sync::MutexGuard;
 use std::task::{Context, Poll, ready};
 
 use futures::future::BoxFuture;
@@ -16,7 +17,7 @@ use super::call::{read_request, within};
 use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
-use super::unreported::Unreported;
+use super::unreported::{Reports, Unreported};
 use super::{Client, streams};
 use crate::v1::{self, consistency, read_all_response, read_from, read_response};
 
@@ -132,6 +133,10 @@ impl<H> Reading<H> {
     /// Whether the store could not tell if a removed event was selected, as far as the read has come.
     pub fn has_doubt(&self) -> bool {
         self.unreported.lock().doubt
+    }
+
+    pub(super) fn reports(&self) -> MutexGuard<'_, Reports> {
+        self.unreported.lock()
     }
 }
 

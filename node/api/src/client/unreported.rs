@@ -1,5 +1,6 @@
 //! Collects what the messages of a read report beside its events, until the caller takes it.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::v1;
@@ -14,6 +15,10 @@ pub(super) struct Reports {
     pub left_out: Option<v1::LeftOut>,
     pub overtaken: bool,
     pub doubt: bool,
+    /// By event type.
+    pub upcast_revisions: BTreeMap<String, String>,
+    /// A continued read has met other upcasts.
+    pub has_mixed_upcasts: bool,
 }
 
 impl Unreported {
@@ -27,6 +32,10 @@ impl Unreported {
         let mut reports = self.lock();
         reports.overtaken |= batch.overtaken;
         reports.doubt |= batch.doubt;
+        for v1::UpcastRevision { event_type, revision } in &batch.upcast_revisions {
+            let earlier = reports.upcast_revisions.insert(event_type.clone(), revision.clone());
+            reports.has_mixed_upcasts |= earlier.is_some_and(|earlier| earlier != *revision);
+        }
     }
 
     pub fn lock(&self) -> MutexGuard<'_, Reports> {

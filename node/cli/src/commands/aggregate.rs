@@ -139,6 +139,9 @@ impl Aggregate {
             };
             output.notice(&format!("{}{hint}", describe_removed(removed, stream)))?;
         }
+        if let Some(covered) = answer.covered.as_ref().filter(|it| !it.snapshot_notice.is_empty()) {
+            output.notice(&covered.snapshot_notice)?;
+        }
         print_state(answer, output)
     }
 
@@ -185,6 +188,10 @@ struct Covered {
     doubt: bool,
     #[serde(skip_serializing_if = "Option::is_none")]
     snapshot_version: Option<u64>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    snapshot_notice: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    snapshot_metadata: Option<Box<RawValue>>,
     #[serde(flatten)]
     failures: Failures,
 }
@@ -211,6 +218,8 @@ impl From<Option<v1::CoveredEvents>> for Covered {
             removed,
             doubt,
             snapshot_version,
+            snapshot_notice,
+            snapshot_metadata,
             ..
         } = covered.unwrap_or_default();
         Self {
@@ -221,6 +230,8 @@ impl From<Option<v1::CoveredEvents>> for Covered {
             events_removed: removed.is_some(),
             doubt,
             snapshot_version,
+            snapshot_notice,
+            snapshot_metadata: RawValue::from_string(snapshot_metadata).ok(),
             failures,
         }
     }

@@ -100,6 +100,8 @@ func (r run) apply(verb string, words []string) (any, error) {
 			state = []any{find(values, word)}
 		}
 		return "", store.SaveSnapshot(ctx, name, 1, state, nil)
+	case "save-raw":
+		return "", store.SaveSnapshot(ctx, name, 1, must(json.Marshal([]any{find(values, word)})), nil)
 	case "schema":
 		return r.registerSchema(name, number(0), padded[1])
 	case "other-schema":
@@ -188,20 +190,17 @@ func (r run) listParked() (text string) {
 	return text
 }
 
-func (r run) tune() error {
-	_, err := r.apply("update", []string{"ackTimeoutMs=60000"})
-	time.Sleep(2500 * time.Millisecond)
-	return err
-}
-
 func (r run) consume(handler string, extendFor time.Duration, inBatches bool) (handled string, err error) {
-	act := map[string]func() error{"hanging": func() error { select {} }, "tuning": r.tune}[handler]
-	if act == nil {
+	act := func() error { select {} }
+	if handler != "hanging" && handler != "tuning" {
 		act = find(handlers, handler)
 	}
 	handle := func(_ context.Context, batch []reckon.Delivery) error {
 		var versions []string
 		for _, event := range batch {
+			if event.Version == 0 && handler == "tuning" {
+				must(r.apply("update", []string{"ackTimeoutMs=300"}))
+			}
 			if event.Version == 1 && (event.Attempt == 1 || handler == "hanging") {
 				if err := act(); err != nil {
 					return err
@@ -235,6 +234,9 @@ func decide[Value any](r run, value string, every uint) (any, error) {
 	}
 	if !reflect.DeepEqual(decision.State, state) {
 		r.Errorf("the state is %v", decision.State)
+	}
+	if decision.Doubt {
+		return fmt.Sprint(folded, " doubt"), err
 	}
 	return folded, err
 }

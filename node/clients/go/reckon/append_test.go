@@ -77,7 +77,8 @@ var counter = Decider[int]{
 func TestDecideUsesOnlyCompleteHistories(t *testing.T) {
 	decider := counter
 	decider.SnapshotSchemaVersion = 1
-	snapshot := exchange[any, reckonv1.LoadSnapshotResponse](t, nil, `snapshot {data: "1" metadata: '{"reckon.revisions":{}}'}`)
+	snapshot := exchange[any, reckonv1.LoadSnapshotResponse](t, nil,
+		`snapshot {data: "1" metadata: '{"reckon.revisions":{},"reckon.checked":"go int"}'}`)
 	for name, history := range map[string]step{
 		"erased":                    read(t, nil, "header {last_version: 1}", batch(0), "events {events {version: 1 erased: true}}"),
 		"truncated during the read": read(t, nil, "header {last_version: 2}", batch(0, 2)),

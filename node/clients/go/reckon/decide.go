@@ -49,7 +49,8 @@ type Decision[State any] struct {
 	Last *Event
 	// Appended is nil if the decision had no events.
 	Appended *Appended
-	// Doubt is true if the store could not tell whether a removed event matched the query.
+	// Doubt is true if the store could not tell whether a removed event matched the query, or if State continues a
+	// snapshot that could not be checked, because its events are missing.
 	Doubt bool
 }
 

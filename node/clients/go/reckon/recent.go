@@ -12,9 +12,17 @@ type recentFolds struct {
 	lock   sync.Mutex
 	folds  boundedMap[foldKey, revisions]
 	states boundedMap[stateKey, reflect.Type]
-	// verified has the foreign snapshots that need no further comparison with their events.
-	verified boundedMap[snapshotKey, bool]
+	// verified has the snapshots that need no further comparison with their events.
+	verified boundedMap[snapshotKey, verification]
 }
+
+type verification int
+
+const (
+	snapshotNotCompared verification = iota
+	snapshotEqualsEvents
+	snapshotLacksEvents
+)
 
 type stateKey struct {
 	stream        string
@@ -24,6 +32,7 @@ type stateKey struct {
 type snapshotKey struct {
 	stream             string
 	version, savedAtUs uint64
+	state              reflect.Type
 }
 
 type foldKey struct {

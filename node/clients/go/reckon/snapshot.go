@@ -48,6 +48,8 @@ func (c *Client) SaveSnapshot(
 		if !isUntyped(record.Type) || decided != nil && record.check(decided, false) != nil {
 			warnThrottled("a snapshot cannot replace its events, so keep them", slog.String("stream", stream), "error", change)
 		}
+	} else if state != nil && request.ContentType == "" {
+		record.Checked = nameChecked(reflect.TypeOf(state))
 	}
 	request.Metadata = record.encode()
 	return c.sendSnapshot(ctx, stream, version, request, orDefault(options))

@@ -11,6 +11,8 @@ type snapshotRecord struct {
 	Revisions revisions `json:"reckon.revisions"`
 	// Upcast is the option of the decision. Only automatic snapshots have it.
 	Upcast *bool `json:"reckon.upcast,omitempty"`
+	// Checked is the language and type in which the state was compared with its data.
+	Checked string `json:"reckon.checked,omitempty"`
 	// Change says that the JSON differs from the saved state if it is decoded into the same Type.
 	Change string `json:"reckon.go.change,omitempty"`
 	Type   string `json:"reckon.go.type,omitempty"`
@@ -48,5 +50,7 @@ func (r snapshotRecord) check(state reflect.Type, upcast bool) error {
 func isUntyped(name string) bool {
 	return strings.HasSuffix(name, "interface {}") || name == nameState(reflect.TypeFor[json.RawMessage]())
 }
+
+func nameChecked(state reflect.Type) string { return "go " + nameState(state) }
 
 func nameState(state reflect.Type) string { return strings.TrimLeft(state.String(), "*") }

@@ -107,7 +107,7 @@ func (f *streamFold[State]) foldIfMatching(ctx context.Context, snapshot Snapsho
 			return err
 		}
 		// Decoding would merge the snapshot with the initial state.
-		*f.decision = Decision[State]{}
+		*f.decision = Decision[State]{Doubt: start.acceptsDoubt}
 		if err := snapshot.Decode(&f.decision.State); err != nil {
 			return mismatchError(err.Error())
 		}
@@ -116,7 +116,7 @@ func (f *streamFold[State]) foldIfMatching(ctx context.Context, snapshot Snapsho
 	var doubt error
 	// A foreign snapshot may lack a part of its state, so a checked one replaces it if possible.
 	if !record.isForeign() || f.SnapshotEvery == 0 {
-		if doubt = foldSnapshot(); doubt == nil && record.isForeign() {
+		if doubt = foldSnapshot(); doubt == nil && record.Checked != nameChecked(reflect.TypeFor[State]()) {
 			return f.verify(ctx, snapshot)
 		} else if !errors.As(doubt, new(uncheckedError)) {
 			return doubt
@@ -132,23 +132,27 @@ func (f *streamFold[State]) foldIfMatching(ctx context.Context, snapshot Snapsho
 	return err
 }
 
-// verify compares the result of a foreign snapshot once with that of all events, if they exist.
+// verify compares the result of an unchecked snapshot once with that of all events, if they exist.
 func (f *streamFold[State]) verify(ctx context.Context, snapshot Snapshot) error {
-	key := snapshotKey{f.stream, snapshot.Version, snapshot.SavedAtUs}
-	if !f.client.recent.verified.get(key) {
+	key := snapshotKey{f.stream, snapshot.Version, snapshot.SavedAtUs, reflect.TypeFor[State]()}
+	result := f.client.recent.verified.get(key)
+	if result == snapshotNotCompared {
+		result = snapshotEqualsEvents
 		continued := *f
 		decision := *f.decision
 		if err := f.foldWhole(ctx); errors.As(err, new(*IncompleteError)) {
-			*f = continued
-			*f.decision = decision
+			result = snapshotLacksEvents
 		} else if err != nil || f.end != continued.end {
 			return err
 		} else if change := findChange(reflect.ValueOf(&f.decision.State), reflect.ValueOf(&decision.State)); change != "" {
 			f.warn("is ignored", mismatchError("its events give another state: "+change))
 			return nil
 		}
+		*f = continued
+		*f.decision = decision
 	}
-	f.client.recent.verified.set(key, true, verifiedSnapshotsRemembered)
+	f.decision.Doubt = result == snapshotLacksEvents
+	f.client.recent.verified.set(key, result, verifiedSnapshotsRemembered)
 	return nil
 }
 
@@ -220,7 +224,8 @@ func (f *streamFold[State]) save(ctx context.Context) error {
 	case err != nil || isBlank(request.Data):
 		return err
 	}
-	request.Metadata = snapshotRecord{Revisions: f.revisions, Upcast: &f.Upcast}.encode()
+	checked := nameChecked(reflect.TypeFor[State]())
+	request.Metadata = snapshotRecord{Revisions: f.revisions, Upcast: &f.Upcast, Checked: checked}.encode()
 	return f.client.sendSnapshot(ctx, f.stream, f.end-1, request, SaveSnapshotOptions{f.SnapshotSchemaVersion, snapshotsKept})
 }
 

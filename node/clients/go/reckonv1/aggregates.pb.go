@@ -290,9 +290,13 @@ type CoveredEvents struct {
 	// The selected events that were skipped because their data is erased. `events` does not count them.
 	ErasedEvents uint64 `protobuf:"varint,22,opt,name=erased_events,json=erasedEvents,proto3" json:"erased_events,omitempty"`
 	// The store cannot tell whether a removed event was selected. This is not an error.
-	Doubt         bool `protobuf:"varint,23,opt,name=doubt,proto3" json:"doubt,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Doubt bool `protobuf:"varint,23,opt,name=doubt,proto3" json:"doubt,omitempty"`
+	// Why the fold has ignored its snapshot or, with `snapshot_version`, has used it unchecked. Empty: neither.
+	SnapshotNotice string `protobuf:"bytes,24,opt,name=snapshot_notice,json=snapshotNotice,proto3" json:"snapshot_notice,omitempty"`
+	// Only for a fold with `upcast`: the metadata for a snapshot of its state, a JSON object that records the upcasts.
+	SnapshotMetadata string `protobuf:"bytes,25,opt,name=snapshot_metadata,json=snapshotMetadata,proto3" json:"snapshot_metadata,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *CoveredEvents) Reset() {
@@ -393,6 +397,20 @@ func (x *CoveredEvents) GetDoubt() bool {
 		return x.Doubt
 	}
 	return false
+}
+
+func (x *CoveredEvents) GetSnapshotNotice() string {
+	if x != nil {
+		return x.SnapshotNotice
+	}
+	return ""
+}
+
+func (x *CoveredEvents) GetSnapshotMetadata() string {
+	if x != nil {
+		return x.SnapshotMetadata
+	}
+	return ""
 }
 
 type UpcastFailures struct {
@@ -553,7 +571,8 @@ type AggregateRequest struct {
 	Tagged bool `protobuf:"varint,4,opt,name=tagged,proto3" json:"tagged,omitempty"`
 	// Begins with the latest snapshot within `to_version` and `until_us`. If there is none, begins with `initial_state`
 	// and the first event. Only for a left fold of one stream without a lower bound. SNAPSHOT_NOT_FOUND: events are
-	// removed that no such snapshot includes.
+	// removed that no such snapshot includes. A snapshot of other upcasts is ignored; one of unknown upcasts is used only
+	// if events are removed.
 	FromSnapshot bool `protobuf:"varint,5,opt,name=from_snapshot,json=fromSnapshot,proto3" json:"from_snapshot,omitempty"`
 	// With `from_snapshot`: considers only snapshots with this schema version.
 	SnapshotSchemaVersion *uint32 `protobuf:"varint,6,opt,name=snapshot_schema_version,json=snapshotSchemaVersion,proto3,oneof" json:"snapshot_schema_version,omitempty"`
@@ -1072,7 +1091,7 @@ const file_reckon_v1_aggregates_proto_rawDesc = "" +
 	"\x06filter\x18\x03 \x01(\v2\x11.reckon.v1.FilterR\x06filter\x12%\n" +
 	"\x0einclude_system\x18\x04 \x01(\bR\rincludeSystemB\x10\n" +
 	"\x0e_from_positionB\x0e\n" +
-	"\f_to_position\"\xe8\x03\n" +
+	"\f_to_position\"\xbe\x04\n" +
 	"\rCoveredEvents\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12/\n" +
 	"\x05first\x18\x02 \x01(\v2\x19.reckon.v1.EventReferenceR\x05first\x12-\n" +
@@ -1083,7 +1102,9 @@ const file_reckon_v1_aggregates_proto_rawDesc = "" +
 	"\x0ffilter_failures\x18\x14 \x01(\v2\x19.reckon.v1.FilterFailuresR\x0efilterFailures\x12B\n" +
 	"\x0fupcast_failures\x18\x15 \x01(\v2\x19.reckon.v1.UpcastFailuresR\x0eupcastFailures\x12#\n" +
 	"\rerased_events\x18\x16 \x01(\x04R\ferasedEvents\x12\x14\n" +
-	"\x05doubt\x18\x17 \x01(\bR\x05doubtB\x13\n" +
+	"\x05doubt\x18\x17 \x01(\bR\x05doubt\x12'\n" +
+	"\x0fsnapshot_notice\x18\x18 \x01(\tR\x0esnapshotNotice\x12+\n" +
+	"\x11snapshot_metadata\x18\x19 \x01(\tR\x10snapshotMetadataB\x13\n" +
 	"\x11_snapshot_version\"p\n" +
 	"\x0eUpcastFailures\x12\x16\n" +
 	"\x06events\x18\x01 \x01(\x04R\x06events\x12%\n" +

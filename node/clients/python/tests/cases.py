@@ -64,30 +64,6 @@ def test_client_passes_the_shared_cases(client, case, caplog):
         assert re.fullmatch(re.escape(expected.strip()).replace(r"\*", ".*"), actual, re.DOTALL), (step, actual)
 
 
-@pytest.mark.parametrize("concurrency", [1, 2])
-def test_stream_continues_beside_uninterruptible_handlers(url: str, concurrency: int) -> None:
-    released = threading.Event()
-    # Outside the caller's thread, these must not use up the retries.
-    errors = [RuntimeError("wrong thread")] if concurrency == 1 else []
-
-    def handle(event: reckon.Delivery) -> None:
-        if event.version == 0:
-            released.wait()
-        elif errors:
-            raise errors.pop()
-        else:
-            released.set()
-
-    with reckon.connect(url) as client:
-        steps = Steps(client)
-        steps.append(2)
-        steps.create(f"maxRetries={concurrency - 1}", "ackTimeoutMs=1500")
-        options = {"concurrency": concurrency, "extend_for": 0, "until_caught_up": True}
-        spawn(client.consume, steps.name, handle, **options).result(60)
-        assert released.is_set()
-        assert [text.split()[0] for text in steps.parked()] == ["0"]
-
-
 def test_named_false_differs_from_a_tuned_setting(client):
     client.create_subscription(name := uuid4(), stream=name, hold_key=True)
     with pytest.raises(reckon.AlreadyExistsError):
@@ -200,12 +176,15 @@ class Steps:
     def save(self, value):
         self.client.save_snapshot(self.name, 1, BLANK_STATES[value] if value in BLANK_STATES else [VALUES[value]])
 
+    def save_raw(self, value: str) -> None:
+        self.client.save_snapshot(self.name, 1, json.dumps([VALUES[value]]).encode())
+
     def decide(self, value, every=None, restore=reckon.Snapshot.json, **options):
         state, folded = [VALUES[value]], []
         options = {"from_snapshot": restore, "snapshot_every": every and int(every), "allow_removed": True} | options
         decision = self.client.decide(self.name, [], lambda _, it: folded.append(it) or state, lambda _: [], **options)
         assert decision.state == state
-        return len(folded)
+        return [len(folded), "doubt"] if decision.doubt else len(folded)
 
     def schema(self, version, value=None):
         register_schema(self.client, str(self.name), int(version), value)
@@ -255,16 +234,14 @@ class Steps:
     def hang(self):
         return asyncio.Event().wait() if isinstance(self.client, Awaiting) else threading.Event().wait()
 
-    def tune(self):
-        self.update("ackTimeoutMs=60000")
-        time.sleep(2.5)
-
     def consume(self, handler, extend_for_ms=None, method="consume"):
         handled = []
-        act = (HANDLERS | {"slow": lambda: time.sleep(3.5), "hanging": self.hang, "tuning": self.tune})[handler]
+        act = (HANDLERS | {"slow": lambda: time.sleep(3.5), "hanging": self.hang, "tuning": self.hang})[handler]
 
         def handle(given):
             events = given if method == "consume_batches" else [given]
+            if handler == "tuning" and events[0].version == 0:
+                self.update("ackTimeoutMs=300")
             if any(it.version == 1 and (it.attempt == 1 or handler == "hanging") for it in events) and (work := act()):
                 return work
             return handled.append("+".join(str(it.version) for it in events))

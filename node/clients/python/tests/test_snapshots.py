@@ -101,12 +101,18 @@ def test_stored_metadata_stays_valid():
 
 def test_metadata_confirms_no_guessed_state():
     saved, guessed = (json.loads(encode(Cart(at=NOON, link="a:b")).metadata) for _ in range(2))
-    assert [key for key in saved if saved[key] == guessed[key]] == ["reckon.revisions"]
+    assert [key for key in saved if saved[key] == guessed[key]] == ["reckon.revisions", "reckon.checked"]
     assert not saved["reckon.python.digest"].items() & guessed["reckon.python.digest"].items()
 
 
 def test_plain_state_gets_no_salt():
     assert encode([1]).data == b"[1]"
+
+
+def test_record_covers_no_converted_state():
+    saved = encode({"cents": 1})
+    assert SnapshotRecord(saved.metadata).covers({"cents": 1}, saved.data)
+    assert not SnapshotRecord(saved.metadata).covers(Money(1), saved.data)
 
 
 def test_renamed_inner_class_is_only_a_doubt():

@@ -53,7 +53,10 @@ export interface Decision<S, A> {
   state: S;
   /** Undefined: `decide` returned an empty array. */
   appended: A | undefined;
-  /** The store could not tell whether a removed event matched the query. */
+  /**
+   * The store could not tell whether a removed event matched the query, or the state continues a snapshot that could not
+   * be checked, because its events are missing.
+   */
   doubt?: true;
 }
 
@@ -83,14 +86,14 @@ export async function decide<S, E extends EventBody>(
     recent.add("folded", stream, folded.stateVersion ?? -1n, folded.read.select(folded.eventTypes));
     return folded;
   };
-  const { state, stateVersion, appended } = await untilNoConflict(decider, load, async (events, folded) => {
+  const { state, stateVersion, appended, doubt } = await untilNoConflict(decider, load, async (events, folded) => {
     const expect: Expect = folded.stateVersion ?? "no-stream";
     const result = await append(connection, stream, events, { expect, signal: decider.signal });
     const eventTypes = [...folded.eventTypes, ...events.map(({ type }) => type)];
     recent.add("appended", stream, result.version, folded.read.select(eventTypes));
     return result;
   });
-  return { state, stateVersion, appended };
+  return { state, stateVersion, appended, ...(doubt && { doubt }) };
 }
 
 export async function decideByQuery<S, E extends EventBody>(

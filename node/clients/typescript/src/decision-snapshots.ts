@@ -28,6 +28,7 @@ export interface Folded<S> {
   eventTypes: Set<string>;
   events: number;
   isWhole: boolean;
+  doubt?: boolean;
 }
 
 /** `whole` refuses missing events, whatever the decision allows. */
@@ -81,34 +82,36 @@ export class DecisionSnapshots<S> {
     let doubt;
     // A foreign snapshot may lack a part of its state, so a checked one replaces it if possible.
     if (!(record.isForeign && this.options.every)) {
-      const checked = await capture(UncheckedError, fold({ start: await this.#begin(snapshot, record, refuseDoubt) }));
-      if (!(checked instanceof UncheckedError))
-        return record.isForeign ? this.#verify(snapshot, checked, fold) : checked;
+      const start = await this.#begin(snapshot, record, refuseDoubt);
+      const isCovered = record.covers(start.state);
+      const checked = await capture(UncheckedError, fold({ start }));
+      if (!(checked instanceof UncheckedError)) return isCovered ? checked : this.#verify(snapshot, checked, fold);
       doubt = checked.message;
     }
     const whole = await capture(IncompleteHistoryError, fold({ whole: true }));
     if (whole instanceof IncompleteHistoryError) {
       const acceptDoubt = (cause: string) => this.#warn("is used unchecked, because events are missing", cause);
-      return fold({ start: await this.#begin(snapshot, record, acceptDoubt) });
+      return { ...(await fold({ start: await this.#begin(snapshot, record, acceptDoubt) })), doubt: true };
     }
     if (doubt) this.#warn("is ignored", doubt);
     return whole;
   }
 
-  /** Compares the result of a foreign snapshot once with that of all events, if they exist. */
+  /** Compares the result of an unchecked snapshot once with that of all events, if they exist. */
   async #verify(snapshot: v1.Snapshot, continued: Folded<S>, fold: Fold<S>): Promise<Folded<S>> {
     const { verified } = RecentFolds.of(this.connection);
     const key = `${snapshot.version} ${snapshot.savedAtUs} ${this.stream}`;
-    const whole = verified.has(key) ? undefined : await capture(IncompleteHistoryError, fold({ whole: true }));
-    if (!whole || whole instanceof IncompleteHistoryError) {
-      verified.set(key, true);
-      return continued;
+    if (verified.has(key)) return { ...continued, doubt: !verified.get(key) };
+    const whole = await capture(IncompleteHistoryError, fold({ whole: true }));
+    if (whole instanceof IncompleteHistoryError) {
+      verified.set(key, false);
+      return { ...continued, doubt: true };
     }
     if (whole.stateVersion !== continued.stateVersion) return whole;
     const change = findChange(whole.state, continued.state);
     if (change) this.#warn("is ignored", `its events give another state: ${change}`);
     else verified.set(key, true);
-    return whole;
+    return change ? whole : continued;
   }
 
   async #begin(snapshot: v1.Snapshot, record: SnapshotRecord, onDoubt: (cause: string) => void): Promise<FoldStart<S>> {

@@ -8,8 +8,8 @@ export class RecentFolds {
   static readonly #all = new WeakMap<Connection, RecentFolds>();
   /** By schema version and stream. */
   readonly conversions = new BoundedMap<{ restore?: (saved: unknown) => unknown }>(CONVERSIONS_REMEMBERED);
-  /** The foreign snapshots that need no further comparison with their events. */
-  readonly verified = new BoundedMap<true>(VERIFIED_SNAPSHOTS_REMEMBERED);
+  /** True: the snapshot equals its events. False: they are missing. */
+  readonly verified = new BoundedMap<boolean>(VERIFIED_SNAPSHOTS_REMEMBERED);
   readonly #folds = new BoundedMap<Revisions>(FOLDS_REMEMBERED);
 
   static of(connection: Connection): RecentFolds {

@@ -12,10 +12,14 @@ import { insertUndefined, listUndefined, type UndefinedProperties } from "./unde
 
 export type Content = Pick<v1.Snapshot, "data" | "contentType" | "metadata">;
 
+const LANGUAGE = "typescript";
+
 interface Fields {
   "reckon.revisions"?: Record<string, string | null>;
   /** The option of the decision. Only automatic snapshots have it. */
   "reckon.upcast"?: boolean;
+  /** The language in which the state was compared with its data. */
+  "reckon.checked"?: string;
   "reckon.typescript.digest"?: Digest;
   "reckon.typescript.undefined"?: string;
   /** Version 0.2.4 counts the values of each type instead of a digest. */
@@ -34,6 +38,7 @@ export function encodeRecord(
     byType = { [ALL_TYPES]: [...revisions.values()].every((it) => it === "") ? "" : null };
   const isEncoded = types.isUint8Array(state) || state instanceof RawJson;
   const fields: Fields = { "reckon.revisions": byType, "reckon.upcast": upcast };
+  if (upcast !== undefined || !isEncoded) fields["reckon.checked"] = LANGUAGE;
   const saved = isEncoded ? undefined : decodeData(data, "");
   if (saved != null && findChange(state, saved)) {
     data = addSalt(data);
@@ -71,6 +76,13 @@ export class SnapshotRecord {
     } catch (cause) {
       throw new MismatchError(`snapshot.restore throws: ${describe(cause)}`, { cause });
     }
+  }
+
+  /** Whether `compare` would notice a loss. It does not know a state that the application has encoded itself. */
+  covers(restored: unknown): boolean {
+    const fields = this.#fields;
+    if (fields["reckon.checked"] !== LANGUAGE) return false;
+    return "reckon.upcast" in fields || "reckon.typescript.digest" in fields || !findChange(restored, this.#decode());
   }
 
   /** Throws if the restored state is not the saved one. Returns the cause if that is unknown. */

@@ -58,7 +58,8 @@ test("metadata confirms no guessed state", () => {
     Buffer.from(encode(state).metadata)
       .toString()
       .match(/:"[^"]+"/g) ?? [];
-  assert.equal(new Set([...listValues(), ...listValues()]).size, 8);
+  // Only the name of the language repeats.
+  assert.equal(new Set([...listValues(), ...listValues()]).size, 9);
 });
 
 test("plain state gets no salt", () => {
@@ -68,6 +69,12 @@ test("plain state gets no salt", () => {
 test("undefined properties return to their places", async () => {
   const state = { a: undefined, b: [{}, { 2: undefined, c: null, ["__proto__"]: undefined, d: { e: undefined } }] };
   assert.equal(findChange(state, await new SnapshotRecord(encode(state)).restore()), undefined);
+});
+
+test("record covers no converted state", () => {
+  const record = new SnapshotRecord(encode([1]));
+  assert.ok(record.covers([1]));
+  assert.ok(!record.covers(new Set([1])));
 });
 
 test("renamed inner class is only a doubt", () => {

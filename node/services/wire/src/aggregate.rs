@@ -89,10 +89,21 @@ pub fn check_fold_from_snapshot(request: &v1::AggregateRequest) -> Result<(), St
 
 /// The refusal of a fold that needs the removed events below `first_version`.
 pub fn removed_without_snapshot(stream_id: &str, first_version: u64) -> Status {
+    let cause = "no matching snapshot includes them; choose a later bound or another schema version, or fold only the \
+                 remaining events";
+    lacks_snapshot(stream_id, first_version, cause)
+}
+
+/// The same refusal, if the snapshot of these events was folded with other upcasts.
+pub fn outdated_snapshot(stream_id: &str, first_version: u64, notice: &str) -> Status {
+    let cause = format!("{notice}; load it, convert its state, and save it again");
+    lacks_snapshot(stream_id, first_version, &cause)
+}
+
+fn lacks_snapshot(stream_id: &str, first_version: u64, cause: &str) -> Status {
     Reason::SnapshotNotFound.status(
         format!(
-            "the events of stream {:?} below version {first_version} are removed, and no matching snapshot includes \
-             them; choose a later bound or another schema version, or fold only the remaining events",
+            "the events of stream {:?} below version {first_version} are removed, and {cause}",
             shortened(stream_id)
         ),
         [("stream", stream_id.to_owned()), ("first_version", first_version.to_string())],

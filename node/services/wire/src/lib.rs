@@ -25,8 +25,8 @@ mod tests;
 
 pub use aggregate::{
     check_fold_from_snapshot, empty_sum_field, event_reference, events_removed,
-    invalid_initial_state, no_source, not_aggregatable, removed_without_snapshot,
-    snapshot_not_aggregatable,
+    invalid_initial_state, no_source, not_aggregatable, outdated_snapshot,
+    removed_without_snapshot, snapshot_not_aggregatable,
 };
 pub use answer::{append_response, event, list_response, notice, outcome_mismatch, stream_info};
 pub use append::{Dialect, append_command, batch_trace, no_append};

@@ -277,3 +277,44 @@ async fn invalid_request_for_revisions_is_refused() {
         assert!(refusal.contains("revisions_of") && refusal.contains(expected), "{refusal}");
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn aggregate_checks_the_upcasts_of_its_snapshot() {
+    const STORED: &str = "aggregate a --from-snapshot";
+    const UPCAST: &str = "aggregate a --from-snapshot --upcast --schema-version 1";
+    const UNCONVERTED: &str = r#"{"reckon.revisions":{"Placed":""}}"#;
+    let (store, client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    let run = |command: &str| reckon(node, &command.split(' ').collect::<Vec<_>>());
+    let save = |state: &Value, metadata: &str| {
+        run(&format!("snapshot create a --version 0 --data {state} --metadata {metadata}"));
+    };
+    let fold = |command: &str, notice: &str| {
+        check_commands(node, &[(command, notice)]);
+        serde_json::from_str::<Value>(&run(&format!("{command} --output json"))).unwrap()
+    };
+    let total = json!({"total": 5});
+    let amount = json!({"amount": 5});
+    append(&client, "a", vec![event("Placed", &total.to_string())]).await;
+    save(&total, UNCONVERTED);
+    run("schema create Other --version 2 --upcast 1={'data':1}");
+    assert_eq!(fold(UPCAST, "")["snapshot_version"], 0);
+
+    register(&client, 2, TO_AMOUNT).await;
+    assert_eq!(fold(UPCAST, "other upcasts of Placed")["state"], amount);
+    save(&total, "{}");
+    assert_eq!(fold(STORED, "")["snapshot_version"], 0);
+    let answer = fold(UPCAST, "is ignored");
+    assert_eq!(answer["state"], amount);
+    save(&amount, &answer["snapshot_metadata"].to_string());
+    assert_eq!(fold(UPCAST, "")["snapshot_version"], 0);
+    assert_eq!(fold(STORED, "is ignored")["state"], total);
+
+    let request =
+        v1::TruncateRequest { stream_id: "a".into(), before_version: 1, ..Default::default() };
+    client.truncate(request).await.unwrap();
+    save(&amount, "{}");
+    assert_eq!(fold(UPCAST, "is used unchecked")["state"], amount);
+    save(&total, UNCONVERTED);
+    check_commands(node, &[(STORED, ""), (UPCAST, "error: other upcasts of Placed")]);
+}

@@ -5,11 +5,11 @@ import { tracer } from "./tracing.js";
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { setTimeout } from "node:timers/promises";
 import {
   connect,
   IncompleteHistoryError,
   InvalidArgumentError,
+  RawJson,
   ReckonError,
   type BatchHandler,
   type Client,
@@ -74,7 +74,7 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
   const decide = async (value: string, every?: string, restore?: (saved: unknown) => unknown, options = {}) => {
     const expected = [find(VALUES, value)];
     let folded = 0;
-    const { state } = await store.decide<unknown>(name, {
+    const { state, doubt } = await store.decide<unknown>(name, {
       initial: () => [],
       evolve: () => (folded++, expected),
       decide: () => [],
@@ -84,7 +84,7 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
       ...options,
     });
     assert.deepEqual(state, expected);
-    return folded;
+    return doubt ? `${folded} doubt` : folded;
   };
   const parked = async () => {
     const { events } = await store.raw.subscriptions.listParked({
@@ -93,12 +93,12 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
     return events.map(({ version, reason }) => `${version} ${reason}`);
   };
   const hanging = () => new Promise(() => undefined);
-  const tuning = () =>
-    store.updateSubscription(name, parseSettings(["ackTimeoutMs=60000"])).then(() => setTimeout(2500));
   const consume = async (handler: string, extendForMs?: string, inBatches = false) => {
-    const act = find<() => unknown>({ ...HANDLERS, hanging, tuning }, handler);
+    const act = find<() => unknown>({ ...HANDLERS, hanging, tuning: hanging }, handler);
     const handled: string[] = [];
     const handle: BatchHandler = async (events, deliveries) => {
+      if (handler === "tuning" && events[0]?.version === 0n)
+        await store.updateSubscription(name, { ackTimeoutMs: 300 });
       const applies = events.some(
         ({ version }, index) => version === 1n && (deliveries[index]?.attempt === 1 || act === hanging),
       );
@@ -175,6 +175,7 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
     },
     save: (value) =>
       store.saveSnapshot(name, 1, value in BLANK_STATES ? find(BLANK_STATES, value) : [find(VALUES, value)]),
+    "save-raw": (value) => store.saveSnapshot(name, 1, new RawJson(JSON.stringify([find(VALUES, value)]))),
     decide: (value, every) => decide(value, every),
     upcast: (value, every) => decide(value, every, undefined, { upcast: true }),
     strict: (value, every) =>

@@ -2,9 +2,6 @@
 
 use reckon_engine::engine::schemas::{Schemas, sha256};
 
-/// The name for the revision of all event types.
-pub(super) const ALL_TYPES: &str = "$all";
-
 /// `steps`: the version that each step converts, the version of its result, and its transform.
 pub(super) fn of_type(current: u32, steps: &[(u32, u32, &str)]) -> String {
     if current <= 1 {

@@ -7,6 +7,7 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use reckon_api::snapshot_record::{ALL_TYPES, SnapshotRecord, of_all_types};
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::UpcastMetrics;
@@ -106,7 +107,7 @@ impl Upcaster {
     /// Returns one revision for each different event type.
     pub fn revisions(&self, event_types: BTreeSet<&str>) -> Vec<v1::UpcastRevision> {
         let identify = |event_type: &str| {
-            let revision = if event_type == revision::ALL_TYPES {
+            let revision = if event_type == ALL_TYPES {
                 revision::of_all_types(&self.schemas)
             } else {
                 let upcasts = self.registry.upcasts(&self.schemas, event_type);
@@ -115,6 +116,18 @@ impl Upcaster {
             v1::UpcastRevision { event_type: event_type.to_owned(), revision }
         };
         event_types.into_iter().map(identify).collect()
+    }
+
+    /// Returns the current revisions of the event types in a snapshot.
+    pub fn revisions_for(&self, record: &SnapshotRecord) -> BTreeMap<String, String> {
+        let revisions = self.revisions(record.folded_with().keys().map(String::as_str).collect());
+        revisions.into_iter().map(|it| (it.event_type, it.revision)).collect()
+    }
+
+    /// Returns the metadata for a snapshot of events that this upcaster has converted.
+    pub fn snapshot_metadata(&self) -> String {
+        let revisions = of_all_types(Some(revision::of_all_types(&self.schemas)));
+        SnapshotRecord { revisions: Some(revisions), ..SnapshotRecord::default() }.encode()
     }
 
     /// The steps of the event's type. `None`: the event needs none.

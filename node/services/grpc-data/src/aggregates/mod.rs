@@ -12,6 +12,7 @@ use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::ReadKind;
 use reckon_data::aggregate::{Aggregate, Fold, Statistics, Sum};
+use reckon_data::schemas::upcast::Upcaster;
 use reckon_engine::engine::{Direction, Snapshot};
 use reckon_engine::event::SYSTEM_PREFIX;
 use reckon_requests::admission::{Admission, read_state};
@@ -155,9 +156,12 @@ impl AggregatesService {
             let (_slot, member) = self.admission.admit_read(consistency, deadline.next()).await?;
             let admitted = self.upcasts.admit(is_upcast, &member, deadline.next()).await?;
             let upcaster = admitted.as_ref().map(Upcasting::current);
+            let of_fold = upcaster.as_ref().filter(|_| matches!(kind, ReadKind::Aggregate));
+            let snapshot_metadata = of_fold.map(Upcaster::snapshot_metadata).unwrap_or_default();
             let run =
                 Run { member: &member, metrics: self.admission.metrics(), deadline, upcaster };
-            run.aggregate(selection, start).await
+            let (aggregate, covered) = run.aggregate(selection, start).await?;
+            Ok((aggregate, v1::CoveredEvents { snapshot_metadata, ..covered }))
         };
         let aggregated = aggregated.await;
         observed.finish(&aggregated);

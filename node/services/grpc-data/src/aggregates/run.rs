@@ -15,6 +15,7 @@ use reckon_requests::{admission, wire};
 use tonic::Status;
 
 use super::selection::{Events, Selection};
+use super::snapshot::FoldStart;
 
 /// An aggregation for one request.
 #[derive(Debug)]
@@ -55,8 +56,10 @@ impl Run<'_> {
         let (selection, start) = (Arc::new(selection), Arc::new(start));
         for _attempt in 0..limits::AGGREGATION_ATTEMPTS_MAX {
             let opened = Arc::clone(&selection);
-            let mut events = self.look(move |reader| opened.open(reader)).await??;
-            let snapshot = events.snapshot.take();
+            let upcaster = self.upcaster.clone();
+            let mut events =
+                self.look(move |reader| opened.open(reader, upcaster.as_ref())).await??;
+            let FoldStart { snapshot, notice } = std::mem::take(&mut events.base);
             let snapshot_version = snapshot.as_ref().map(|it| it.info.entry.version);
             let (events, start) = (Arc::new(events), Arc::clone(&start));
             let aggregate = self.look(move |_reader| start(snapshot)).await??;
@@ -65,6 +68,7 @@ impl Run<'_> {
                 covered: v1::CoveredEvents {
                     next_position: events.next_position,
                     snapshot_version,
+                    snapshot_notice: notice,
                     ..v1::CoveredEvents::default()
                 },
                 streams: events.streams(),

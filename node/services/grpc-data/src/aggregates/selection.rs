@@ -5,14 +5,15 @@ use std::sync::Arc;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_data::aggregate::StreamSet;
-use reckon_engine::engine::{Direction, Page, ReadError, RecordedEvent, Snapshot, StateReader};
+use reckon_data::schemas::upcast::Upcaster;
+use reckon_engine::engine::{Direction, Page, ReadError, RecordedEvent, StateReader};
 use reckon_engine::filter::Filter;
 use reckon_requests::admission::Admission;
 use reckon_requests::wire::{self, Positions, Start, Times, Versions};
 use tonic::Status;
 use v1::event_selection::Source;
 
-use super::snapshot::FromSnapshot;
+use super::snapshot::{FoldStart, FromSnapshot};
 use crate::gaps::{Coverage, EVERYWHERE, Gap, Gaps};
 use crate::streams::scan::Scan;
 use crate::streams::stream_part::StreamPart;
@@ -43,8 +44,7 @@ pub(super) struct Events {
     pub next_position: u64,
     /// The selected events of a single stream that were removed earlier.
     removed: Option<v1::RemovedEvents>,
-    /// The state before the first event.
-    pub snapshot: Option<Snapshot>,
+    pub base: FoldStart,
 }
 
 #[derive(Debug)]
@@ -84,7 +84,11 @@ impl Selection {
     }
 
     /// Finds the first and the last selected event.
-    pub fn open(&self, reader: &StateReader) -> Result<Events, Status> {
+    pub fn open(
+        &self,
+        reader: &StateReader,
+        upcaster: Option<&Upcaster>,
+    ) -> Result<Events, Status> {
         let (times, direction) = (self.times, self.direction);
         let start = match direction {
             Direction::Forward => Start::First,
@@ -98,18 +102,20 @@ impl Selection {
                 let summary = wire::require_live_stream(stream_id, &state)?;
                 let part = StreamPart::new(reader, stream_id.clone(), direction, summary, times);
                 let mut part = part.map_err(wire::read_failed)?;
-                let snapshot = match self.from_snapshot {
-                    Some(wanted) => wanted.load(reader, stream_id, versions.to, times.until_us)?,
-                    None => None,
+                let base = match self.from_snapshot {
+                    Some(wanted) => {
+                        wanted.load(reader, stream_id, versions.to, times.until_us, upcaster)?
+                    }
+                    None => FoldStart::default(),
                 };
-                let after_snapshot = snapshot.as_ref().map(|it| it.info.entry.version + 1);
+                let after_snapshot = base.snapshot.as_ref().map(|it| it.info.entry.version + 1);
                 part.limit_versions(Versions {
                     from: after_snapshot.or(versions.from),
                     to: versions.to,
                 });
                 let first = part.begin(reader, start).map_err(wire::read_failed)?;
                 let removed = part.removed(reader, start, u64::MAX).map_err(wire::read_failed)?;
-                Ok(Events { range: Range::Stream(part), first, next_position, removed, snapshot })
+                Ok(Events { range: Range::Stream(part), first, next_position, removed, base })
             }
             Selected::Store { positions, filter, include_system } => {
                 let removals = reader.removals().map_err(wire::read_failed)?;
@@ -126,7 +132,7 @@ impl Selection {
                     removed: None,
                     first,
                     next_position,
-                    snapshot: None,
+                    base: FoldStart::default(),
                 })
             }
         }

@@ -1,6 +1,8 @@
 //! Chooses the snapshot with which a fold begins.
 
+use reckon_api::snapshot_record::{Mismatch, SnapshotRecord};
 use reckon_base::limits;
+use reckon_data::schemas::upcast::Upcaster;
 use reckon_engine::engine::{Snapshot, SnapshotAt, StateReader};
 use reckon_requests::wire;
 use reckon_retention::snapshot_content::is_saved_blank;
@@ -13,15 +15,25 @@ pub(super) struct FromSnapshot {
     pub schema_version: Option<u32>,
 }
 
+/// The state before the first event of a fold.
+#[derive(Debug, Default)]
+pub(super) struct FoldStart {
+    /// `None`: the initial state.
+    pub snapshot: Option<Snapshot>,
+    /// Why a snapshot is ignored, or used unchecked.
+    pub notice: String,
+}
+
 impl FromSnapshot {
-    /// Loads the snapshot. `None`: the fold begins with the first event. Refuses a fold that would skip removed events.
+    /// Loads the snapshot. Refuses a fold that would skip removed events.
     pub fn load(
         self,
         reader: &StateReader,
         stream_id: &str,
         to_version: Option<u64>,
         until_us: Option<u64>,
-    ) -> Result<Option<Snapshot>, Status> {
+        upcaster: Option<&Upcaster>,
+    ) -> Result<FoldStart, Status> {
         let is_in_bounds = |version: u64| to_version.is_none_or(|to| version <= to);
         let mut unloadable = None;
         for _attempt in 0..limits::AGGREGATION_ATTEMPTS_MAX {
@@ -47,15 +59,41 @@ impl FromSnapshot {
             if needed < first_version && is_in_bounds(needed) {
                 return Err(wire::removed_without_snapshot(stream_id, first_version));
             }
-            let Some(entry) = latest else { return Ok(None) };
+            let Some(entry) = latest else { return Ok(FoldStart::default()) };
             let at = SnapshotAt::Version(entry.version);
             let loaded = reader.load_snapshot(stream_id, at, self.schema_version);
             // The snapshot may have been deleted meanwhile.
             if let Some(snapshot) = loaded.map_err(wire::read_failed)? {
-                return Ok(Some(snapshot));
+                let removed_below =
+                    (saved.first_version() < first_version).then_some(first_version);
+                return check_upcasts(snapshot, upcaster, stream_id, removed_below);
             }
             unloadable = Some(entry.position);
         }
         Err(wire::events_removed(limits::AGGREGATION_ATTEMPTS_MAX))
+    }
+}
+
+fn check_upcasts(
+    snapshot: Snapshot,
+    upcaster: Option<&Upcaster>,
+    stream_id: &str,
+    removed_below: Option<u64>,
+) -> Result<FoldStart, Status> {
+    let record = SnapshotRecord::decode(&snapshot.info.metadata);
+    let Err(cause) = record.compare(upcaster.map(|it| it.revisions_for(&record)).as_ref()) else {
+        return Ok(FoldStart { snapshot: Some(snapshot), notice: String::new() });
+    };
+    let name = format!("the snapshot at version {}", snapshot.info.entry.version);
+    let ignored = format!("{name} is ignored: {cause}");
+    match (removed_below, cause) {
+        (None, _) => Ok(FoldStart { snapshot: None, notice: ignored }),
+        (Some(first), Mismatch::Certain(_)) => {
+            Err(wire::outdated_snapshot(stream_id, first, &ignored))
+        }
+        (Some(_), Mismatch::Possible(cause)) => {
+            let notice = format!("{name} is used unchecked, because events are removed: {cause}");
+            Ok(FoldStart { snapshot: Some(snapshot), notice })
+        }
     }
 }

@@ -35,7 +35,7 @@ fn open(tested: &Tested, source: Selected) -> Events {
         direction: Direction::Forward,
         from_snapshot: None,
     };
-    selection.open(&tested.reader).unwrap()
+    selection.open(&tested.reader, None).unwrap()
 }
 
 fn of_stream(from: Option<u64>, to: Option<u64>) -> Selected {

@@ -41,7 +41,10 @@ impl Steps {
                 batch.iter().map(|it| self.version_of(it.event.as_ref().unwrap())).collect();
             let attempt = versions.iter().position(|it| it == "1").map(|at| batch[at].attempt);
             let settlement = match (attempt, handler) {
-                (Some(_), "hanging") => pending().await,
+                (Some(_), "hanging" | "tuning") => pending().await,
+                (None, "tuning") => {
+                    self.update(&["ackTimeoutMs=300"]).await.map(drop).into_settlement()
+                }
                 (Some(1), "unfinished") => return None,
                 (Some(1), _) => self.act(handler).await.unwrap_or_else(|| {
                     unknown.replace(Some(handler));
@@ -81,6 +84,12 @@ impl Steps {
             "ok" => Settlement::Ack,
             "chain" => Settlement::retry(explain("BillingError: no bill")),
             "long" => Settlement::retry(explain(&format!("BillingError: {}", "é".repeat(2000)))),
+            "group" => {
+                // An error has one source, so a group is a chain.
+                let errors =
+                    anyhow::anyhow!("RouteError: no route").context("BillingError: no bill");
+                Settlement::retry(Settlement::explain(&*errors.context("two errors")))
+            }
             "park" => Settlement::park(explain("not today")),
             "delay" => {
                 Settlement::Retry { reason: "busy".into(), after: Some(Duration::from_millis(100)) }
@@ -96,11 +105,6 @@ impl Steps {
             "deferred" => tokio::spawn(async { Err::<(), _>("no route") }).await.into_settlement(),
             "slow" => {
                 sleep(Duration::from_millis(3500)).await;
-                Settlement::Ack
-            }
-            "tuning" => {
-                self.update(&["ackTimeoutMs=60000"]).await.unwrap();
-                sleep(Duration::from_millis(2500)).await;
                 Settlement::Ack
             }
             _ => return None,

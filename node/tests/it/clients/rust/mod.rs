@@ -1,12 +1,18 @@
 //! The Rust client against `service-cases.json`, which explains the steps.
 //!
-//! This client logs no warnings. A step gives one if the client reports its cause in a field or as `Progress`.
+//! A step also gives a warning if the client reports its cause in a field or as `Progress`, or refuses a lossy state.
 
+mod decisions;
 mod handlers;
+mod samples;
+mod states;
 mod steps;
+mod warnings;
+
+use std::time::Duration;
 
 use futures::future::join_all;
-use reckon_api::Client;
+use reckon_api::client::{Client, Options};
 use reckon_testkit::Store;
 use serde::Deserialize;
 use steps::Steps;
@@ -26,21 +32,28 @@ struct Case {
 #[tokio::test]
 async fn package_passes_the_shared_cases() {
     let text = include_str!("../../../../clients/service-cases.json");
-    let Shared { mut cases } = serde_json::from_str(text).unwrap();
-    let lines = include_str!("not_run.txt").lines();
-    for name in lines.filter(|line| !line.is_empty() && !line.starts_with('#')) {
-        let index = cases.iter().position(|case| case.name == name);
-        cases.remove(index.unwrap_or_else(|| panic!("not_run.txt has the unknown case {name:?}")));
-    }
-    let store = Store::start_with_master_key(1, &[]);
-    store.at_newest_level().await;
-    let client = store.connect();
+    let Shared { cases } = serde_json::from_str(text).unwrap();
+    let (_store, client) = start_store().await;
     // The cases with an ack timeout wait for it together, without the load of the others.
     let is_timed = |case: &Case| case.steps.iter().any(|step| step.contains("ackTimeoutMs"));
     for case in cases.iter().filter(|case| !is_timed(case)) {
         check(&client, case).await;
     }
     join_all(cases.iter().filter(|case| is_timed(case)).map(|case| check(&client, case))).await;
+}
+
+/// The client waits for a slow answer, because a repeated call can return another one, such as `created: false`.
+async fn start_store() -> (Store, Client) {
+    const PATIENCE: Duration = Duration::from_mins(1);
+    let store = Store::start_with_master_key(1, &[]);
+    store.at_newest_level().await;
+    let options = Options {
+        deadline: PATIENCE,
+        attempt_timeout: PATIENCE,
+        keepalive_interval: PATIENCE,
+        ..Options::new([store.nodes[0].endpoint()])
+    };
+    (store, Client::new(options).unwrap())
 }
 
 async fn check(client: &Client, case: &Case) {

@@ -10,12 +10,15 @@ use reckon_api::trace::TraceParent;
 use reckon_api::{Client, v1};
 use reckon_testkit::one_node;
 
+use super::states::LatestFold;
+use super::warnings;
 use crate::client_calls::{event, get, selects, update};
 
 pub struct Steps {
     pub client: Client,
     /// The stream, event type and subscription of the case.
     pub name: String,
+    pub latest_fold: Option<LatestFold>,
     checkpoint: String,
     key_ids: BTreeSet<String>,
     words: RefCell<Vec<String>>,
@@ -27,6 +30,7 @@ impl Steps {
         Self {
             client: client.clone(),
             name: name.to_owned(),
+            latest_fold: None,
             checkpoint: String::new(),
             key_ids: BTreeSet::new(),
             words: RefCell::default(),
@@ -37,8 +41,15 @@ impl Steps {
     /// Returns the result or the reason of the refusal, and the warnings.
     pub async fn run(&mut self, call: &str) -> String {
         let words: Vec<_> = call.split_whitespace().collect();
-        if let Err(error) = Box::pin(self.call(&words)).await {
-            self.say(error.reason().unwrap_or_else(|| panic!("{}: {error}", self.name)).as_str());
+        let (outcome, logged) = warnings::capture(Box::pin(self.call(&words))).await;
+        match outcome {
+            Ok(()) => {}
+            Err(Error::InvalidRequest { .. }) => self.say("INVALID_FIELD"),
+            Err(error) => self
+                .say(error.reason().unwrap_or_else(|| panic!("{}: {error}", self.name)).as_str()),
+        }
+        for warning in logged {
+            self.warn_if(true, &warning);
         }
         let mut result = self.words.take();
         result.extend(self.warnings.take());
@@ -114,7 +125,7 @@ impl Steps {
         Ok(())
     }
 
-    async fn call_on_stream(&self, words: &[&str]) -> Result<(), Error> {
+    async fn call_on_stream(&mut self, words: &[&str]) -> Result<(), Error> {
         let stream_id = self.name.clone();
         match words {
             ["append", count] => self.say(self.append(count.parse().unwrap()).await?),
@@ -163,7 +174,7 @@ impl Steps {
                 };
                 self.client.register_schema(request).await?;
             }
-            _ => panic!("{}: unknown step {words:?}", self.name),
+            _ => Box::pin(self.call_on_state(words)).await?,
         }
         Ok(())
     }
@@ -184,7 +195,7 @@ impl Steps {
         Ok(self.client.append_to(&self.name, Expect::Any, events).await?.streams[0].last_version)
     }
 
-    async fn read(&self) -> Result<Vec<v1::Event>, Error> {
+    pub async fn read(&self) -> Result<Vec<v1::Event>, Error> {
         let request =
             v1::ReadRequest { stream_id: self.name.clone(), upcast: true, ..Default::default() };
         self.client.read(request).await?.try_collect().await

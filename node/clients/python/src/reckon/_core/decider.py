@@ -28,7 +28,8 @@ class Decision(Generic[S]):
     """The result of a decision. `appended` is None if it had no events.
 
     `state` does not include the new events. `version` is the version of that state, as needed for its snapshot; it is
-    -1 for a new stream and for a query. With `doubt`, the store could not tell whether a removed event matched.
+    -1 for a new stream and for a query. With `doubt`, the store could not tell whether a removed event matched,
+    or the state continues a snapshot that could not be checked, because its events are missing.
     """
 
     state: S

@@ -17,7 +17,7 @@ class RecentFolds:
     def __init__(self) -> None:
         # By stream and schema version.
         self.conversions = BoundedMap[tuple[str, int], Callable[[Snapshot], object]](limits.CONVERSIONS_REMEMBERED)
-        # The foreign snapshots that need no further comparison with their events: stream, version and time of the save.
+        # By stream, version and time of the save. True: the snapshot equals its events. False: they are missing.
         self.verified = BoundedMap[tuple[str, int, int], bool](limits.VERIFIED_SNAPSHOTS_REMEMBERED)
         self._folds = BoundedMap[tuple[str, int, bool], Revisions](limits.FOLDS_REMEMBERED)
         self._lock = threading.Lock()

@@ -14,19 +14,25 @@ from .states import Part, describe_state, digest_state, is_standard
 _REVISIONS_KEY = "reckon.revisions"
 # The option of the decision. Only automatic snapshots have it.
 _UPCAST_KEY = "reckon.upcast"
+# The language in which the state was compared with its data.
+_CHECKED_KEY = "reckon.checked"
+_LANGUAGE = "python"
 _DIGEST_KEY = "reckon.python.digest"
 _NOTES_KEY = "reckon.python.fields"
 # Version 0.2.4 counts the values of each type instead of a digest.
 _COUNTS_KEY = "reckon.python.types"
 
 
-def encode_record(state: list[Part], data: bytes, revisions: Revisions, upcast: bool | None) -> bytes:
+def encode_record(
+    state: list[Part], data: bytes, revisions: Revisions, upcast: bool | None, *, is_checked: bool
+) -> bytes:
     """`state` is empty unless `data` has a salt."""
     if len(json.dumps(revisions)) > limits.REVISIONS_BYTES_MAX:
         revisions = {ALL_TYPES: "" if set(revisions.values()) == {""} else None}
     fields = {
         _REVISIONS_KEY: revisions,
         _UPCAST_KEY: upcast,
+        _CHECKED_KEY: _LANGUAGE if is_checked else None,
         _DIGEST_KEY: digest_state(state, data) if state else None,
         _NOTES_KEY: encrypt_with(data, notes) if (notes := list_field_notes(state)) else None,
     }
@@ -50,6 +56,12 @@ class SnapshotRecord:
     def complete(self, restored: object, data: bytes) -> None:
         if notes := self._fields.get(_NOTES_KEY):
             apply_field_notes(restored, decrypt_with(data, notes))
+
+    def covers(self, restored: object, data: bytes) -> bool:
+        """Whether `compare` would notice a loss. It does not know a state that the application has encoded itself."""
+        if self._fields.get(_CHECKED_KEY) != _LANGUAGE:
+            return False
+        return _UPCAST_KEY in self._fields or _DIGEST_KEY in self._fields or is_plain(describe_state(restored), data)
 
     def compare(self, restored: object, data: bytes, upcast: bool) -> str | None:
         """Raises if the restored state is not the saved one. Returns the cause if that is unknown."""

@@ -1,7 +1,7 @@
 """Saves and loads snapshots. A decision uses one only if it has the state that its events would give."""
 
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Generic, Protocol
 
 from reckon.v1 import snapshots_pb2
@@ -100,27 +100,31 @@ class DecisionSnapshots(Generic[T]):
         # A foreign snapshot may lack a part of its state, so a checked one replaces it if possible.
         if not (record.is_foreign and self.every):
             try:
-                continued = await fold(await self._begin(snapshot, record, _refuse_doubt))
-                return await self._verify(snapshot, continued, fold) if record.is_foreign else continued
+                start = await self._begin(snapshot, record, _refuse_doubt)
+                if record.covers(start.state, snapshot.data):
+                    return await fold(start)
+                return await self._verify(snapshot, await fold(start), fold)
             except UncheckedError as error:
                 doubt = str(error)
         if not (whole := await _fold_whole(fold)):
-            return await fold(await self._begin(snapshot, record, self._accept_doubt))
+            return replace(await fold(await self._begin(snapshot, record, self._accept_doubt)), doubt=True)
         if doubt:
             warn_throttled(f"a snapshot of {self.stream} is ignored", doubt)
         return whole
 
     async def _verify(self, snapshot: Snapshot, continued: Folded[T], fold: Fold[T]) -> Folded[T]:
-        """Compares the result of a foreign snapshot once with that of all events, if they exist."""
+        """Compares the result of an unchecked snapshot once with that of all events, if they exist."""
         key = (self.stream, snapshot.version, snapshot.raw.saved_at_us)
-        whole = None if self.recent.verified.get(key) else await _fold_whole(fold)
+        if (is_equal := self.recent.verified.get(key)) is not None:
+            return replace(continued, doubt=not is_equal)
+        whole = await _fold_whole(fold)
         if whole and whole.last != continued.last:
             return whole
         if whole and (change := find_change(describe_state(whole.state), describe_state(continued.state))):
             warn_throttled(f"a snapshot of {self.stream} is ignored", f"its events give another state: {change}")
-        else:
-            self.recent.verified.set(key, True)
-        return whole or continued
+            return whole
+        self.recent.verified.set(key, whole is not None)
+        return replace(continued, doubt=whole is None)
 
     def _accept_doubt(self, doubt: str) -> None:
         warn_throttled(f"a snapshot of {self.stream} is used unchecked, because events are missing", doubt)
@@ -162,7 +166,7 @@ def encode_snapshot(
         data = add_salt(data)
     else:
         parts = []
-    metadata = encode_record(parts, data, revisions, upcast)
+    metadata = encode_record(parts, data, revisions, upcast, is_checked=upcast is not None or not is_encoded)
     return SaveSnapshotRequest(
         stream_id=stream, version=version, data=data, content_type=choose_content_type(state), metadata=metadata
     )

@@ -49,7 +49,7 @@ class StoreSelection(_message.Message):
     def __init__(self, from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., include_system: bool = ...) -> None: ...
 
 class CoveredEvents(_message.Message):
-    __slots__ = ("events", "first", "last", "next_position", "removed", "snapshot_version", "filter_failures", "upcast_failures", "erased_events", "doubt")
+    __slots__ = ("events", "first", "last", "next_position", "removed", "snapshot_version", "filter_failures", "upcast_failures", "erased_events", "doubt", "snapshot_notice", "snapshot_metadata")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     FIRST_FIELD_NUMBER: _ClassVar[int]
     LAST_FIELD_NUMBER: _ClassVar[int]
@@ -60,6 +60,8 @@ class CoveredEvents(_message.Message):
     UPCAST_FAILURES_FIELD_NUMBER: _ClassVar[int]
     ERASED_EVENTS_FIELD_NUMBER: _ClassVar[int]
     DOUBT_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_NOTICE_FIELD_NUMBER: _ClassVar[int]
+    SNAPSHOT_METADATA_FIELD_NUMBER: _ClassVar[int]
     events: int
     first: EventReference
     last: EventReference
@@ -70,7 +72,9 @@ class CoveredEvents(_message.Message):
     upcast_failures: UpcastFailures
     erased_events: int
     doubt: bool
-    def __init__(self, events: _Optional[int] = ..., first: _Optional[_Union[EventReference, _Mapping]] = ..., last: _Optional[_Union[EventReference, _Mapping]] = ..., next_position: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., snapshot_version: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., upcast_failures: _Optional[_Union[UpcastFailures, _Mapping]] = ..., erased_events: _Optional[int] = ..., doubt: bool = ...) -> None: ...
+    snapshot_notice: str
+    snapshot_metadata: str
+    def __init__(self, events: _Optional[int] = ..., first: _Optional[_Union[EventReference, _Mapping]] = ..., last: _Optional[_Union[EventReference, _Mapping]] = ..., next_position: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., snapshot_version: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., upcast_failures: _Optional[_Union[UpcastFailures, _Mapping]] = ..., erased_events: _Optional[int] = ..., doubt: bool = ..., snapshot_notice: _Optional[str] = ..., snapshot_metadata: _Optional[str] = ...) -> None: ...
 
 class UpcastFailures(_message.Message):
     __slots__ = ("events", "first_position", "first_error")
