@@ -3,11 +3,12 @@
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use reckon_e2e::manual::READ_MODELS;
+use reckon_e2e::{manual::READ_MODELS, wait::wait_until};
 use reckon_testkit::{PostgresServer, append};
 use serde_json::json;
 
-use crate::{manual::Reader, suite::Fixture};
+use crate::manual::Reader;
+use crate::suite::{Fixture, READY_LIMIT};
 
 pub async fn documented_resource_fills_a_table(fixture: Arc<Fixture>) -> Result<()> {
     let (host, address) =
@@ -37,8 +38,9 @@ pub async fn documented_resource_fills_a_table(fixture: Arc<Fixture>) -> Result<
     let (_, setup) = include_str!("../../../node/docs/read-models.md")
         .split_once("```sql")
         .context("no setup")?;
+    let setup = setup.split("```").next().unwrap_or_default();
     let folder = tempfile::tempdir()?;
-    std::fs::write(folder.path().join("setup.sql"), setup.split("```").next().unwrap_or_default())?;
+    std::fs::write(folder.path().join("setup.sql"), setup)?;
     Reader::in_folder(&fixture, folder.path()).await?.run_page(&READ_MODELS).await?;
 
     let (client, _endpoint) = fixture.client("orders").await?;
@@ -52,6 +54,17 @@ pub async fn documented_resource_fills_a_table(fixture: Arc<Fixture>) -> Result<
     database.wait_for("TABLE orders_v1.orders", "orders-1|Ada|120|f").await;
     let encrypted = "SELECT bool_and(ssl) FROM pg_stat_ssl JOIN pg_stat_activity USING (pid) WHERE application_name ^@ 'reckon'";
     ensure!(database.query(encrypted).await == "t", "the sink connects without TLS");
+
+    let in_cents =
+        json!({ "data": { "setup.sql": setup.replace("::numeric", "::numeric * 100") } });
+    let patch = format!("--patch={in_cents}");
+    fixture.kubectl(&["patch", "configmap/orders-model", "--type=merge", &patch]).await?;
+    wait_until("the totals are rebuilt", READY_LIMIT, || async {
+        Ok((database.query("TABLE orders_v1.orders").await == "orders-1|Ada|12000|f").then_some(()))
+    })
+    .await?;
+    database.wait_for("SELECT count(*) FROM pg_namespace WHERE nspname ^@ 'reckon'", "0").await;
+    fixture.kubectl(&["wait", "--for=condition=Ready", "rsub/orders-v1", "--timeout=2m"]).await?;
 
     // Only a new pod connects with the new password.
     fixture.kubernetes.apply(&fixture.namespace, &login("wrong").to_string())?;

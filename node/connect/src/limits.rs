@@ -93,6 +93,8 @@ pub const ERASURE_RETRIES_MAX: usize = 60;
 
 /// Shorter than the default of `deadlock_timeout`: frequent erasures must not keep cancelling autovacuum.
 pub const ANALYZE_LOCK_TIMEOUT: Duration = Duration::from_millis(300);
+/// Once in this time, a refresh of the statistics waits long enough to cancel autovacuum.
+pub const AUTOVACUUM_CANCEL_INTERVAL: Duration = Duration::from_hours(1);
 /// Pause after a refresh of the statistics. The store reports an erasure that is not confirmed within 5 s.
 pub const ANALYZE_PAUSE: Duration = Duration::from_secs(2);
 

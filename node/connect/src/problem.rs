@@ -27,9 +27,10 @@ pub enum Cause {
     RebuildFailed,
     TableAbandoned,
     RowsHidden,
-    StatisticsOutdated,
+    ViewOutdated,
     TriggerFailed,
     ErasureIncomplete,
+    TablesMixed,
     HistoryChanged,
     SelectorChanged,
     EventsMissing,
@@ -52,7 +53,7 @@ impl Cause {
                 | Self::Rebuilding
                 | Self::TableAbandoned
                 | Self::RowsHidden
-                | Self::StatisticsOutdated
+                | Self::ViewOutdated
         )
     }
 

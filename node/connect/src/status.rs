@@ -25,6 +25,7 @@ pub enum Part {
     RebuildRequest,
     Rebuild,
     OldTables,
+    Views,
     Policies,
     Setup,
 }
@@ -126,8 +127,6 @@ impl Status {
 
     pub async fn report(&self, store: &Client, subscription: &str) -> Result<(), client::Error> {
         let mut problems: Vec<Problem> = self.problems.borrow().values().cloned().collect();
-        // A warning must not hide a failure, or a rebuild that a user waits for.
-        problems.sort_by_key(|it| it.cause == Cause::StatisticsOutdated);
         problems.dedup_by_key(|problem| problem.cause);
         problems.truncate(REPORTED_PROBLEMS_MAX);
         let problem = problems.split_first().map(|(problem, others)| v1::ReaderProblem {

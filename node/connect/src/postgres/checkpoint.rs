@@ -10,13 +10,24 @@ use crate::backlog::Checkpoint;
 use crate::limits::CHECKPOINT_LOCK_TIMEOUT;
 use crate::problem::{Cause, Problem};
 
+/// What a dump may have yet to restore: the foreign keys of the setup, which can follow `schema_is_complete`, or the other
+/// rows after a `TRUNCATE`. After `VACUUM FULL`, the row of the checkpoint is older than its file.
+const AWAITED: &str = "
+    SELECT name FROM (
+      SELECT name FROM unnest((SELECT setup_objects FROM {schema}.reckon_state LIMIT 1)) AS name
+      WHERE name ^@ 'table constraint ' AND name NOT IN (SELECT name FROM {schema}.reckon_objects('{schema}'))
+      UNION ALL
+      SELECT 'rows' FROM {schema}.checkpoint c JOIN pg_class t ON t.oid = c.tableoid
+      WHERE relfilenode NOT IN (t.oid, table_id) AND age(c.xmin) < age(t.xmin)) AS awaited
+    WHERE EXISTS (SELECT FROM pg_stat_activity WHERE datname = current_database() AND application_name = 'psql') LIMIT 1";
+
 impl Database {
     /// Reads a text of the table `checkpoint`. Fails during a restore, whose later rows would miss their erasures.
     /// Also fails if policies apply to the sink: it could neither change nor verify the rows that they hide.
     pub async fn read_checkpoint(&self, column: &str) -> Result<String, Problem> {
         let schema = &self.schema;
         let statement = format!(
-            "SELECT {column}, table_id IS DISTINCT FROM tableoid,
+            "SELECT {column}, table_id IS DISTINCT FROM pg_relation_filenode(tableoid),
                CASE WHEN row_security_active(to_regclass('{schema}.events')) THEN 'events'
                     WHEN row_security_active(to_regclass('{schema}.erased_keys')) THEN 'erased_keys' END
              FROM {schema}.checkpoint WHERE EXISTS (
@@ -37,6 +48,7 @@ impl Database {
         if row.try_get(1)? {
             // A parallel restore has no fixed order.
             self.refuse_running_restore().await?;
+            self.refuse_running_script().await?;
         }
         Ok(row.try_get(0)?)
     }
@@ -55,7 +67,7 @@ impl Database {
         let save = format!(
             "UPDATE {schema}.checkpoint
              SET changes = $1, next_position = $2, caught_up = $3, erasures = coalesce(nullif(erasures, ''), $1),
-                 table_id = tableoid"
+                 table_id = pg_relation_filenode(tableoid)"
         );
         let parameters = [
             (text as _, Type::TEXT),
@@ -65,7 +77,9 @@ impl Database {
         // The column refuses null, so rows are not committed if a trigger has skipped their checkpoint.
         let commit = format!(
             "UPDATE {schema}.reckon_state
-             SET epoch_us = (SELECT {epoch_us} FROM {schema}.checkpoint WHERE next_position = {next_position}); {} COMMIT",
+             SET epoch_us = (SELECT {epoch_us} FROM {schema}.checkpoint WHERE next_position = {next_position}),
+                 followed_since_us = least(followed_since_us, CASE WHEN {epoch_us} > last_command_us THEN {epoch_us} END);
+             {} COMMIT",
             if is_durable { "" } else { "SET LOCAL synchronous_commit = off;" }
         );
         let (saved, committed) =
@@ -74,18 +88,27 @@ impl Database {
         committed.map_err(without_data)
     }
 
-    /// If the sink continues in another history: appends from before now may be lost, and `wait_for_append` must know.
-    pub async fn note_restore(&self, saved: &str, resumed: &str) -> Result<(), Problem> {
-        if let (Some(saved), Some(resumed)) =
-            (ReaderCheckpoint::parse(saved), ReaderCheckpoint::parse(resumed))
-            && (saved.history != resumed.history || resumed.next_position < saved.next_position)
-        {
-            self.run_script(
-                "UPDATE {schema}.reckon_state SET restored_us = 1e6 * extract(epoch FROM now())",
-            )
-            .await?;
-        }
-        Ok(())
+    /// Whether the sink has followed the history of `resumed` before. Otherwise the store may have lost earlier appends.
+    pub async fn knows_history(&self, saved: &str, resumed: &str) -> Result<bool, Problem> {
+        let checkpoints = ReaderCheckpoint::parse(saved).zip(ReaderCheckpoint::parse(resumed));
+        let continues = checkpoints.is_some_and(|(saved, resumed)| {
+            saved.history == resumed.history
+                && saved.newest == resumed.newest
+                && saved.next_position <= resumed.next_position
+        });
+        let noted =
+            self.expand("SELECT FROM {schema}.reckon_state WHERE followed_since_us IS NOT NULL");
+        Ok(continues && self.client.execute_typed(&noted, &[]).await? > 0)
+    }
+
+    /// `wait_for_append` accepts an append from before now only by its row. The last command of the store and its next
+    /// event limit the error of the clock of PostgreSQL.
+    pub async fn note_history(&self, last_command_us: u64) -> Result<(), Problem> {
+        let record = format!(
+            "UPDATE {{schema}}.reckon_state SET last_command_us = {last_command_us},
+               followed_since_us = greatest({last_command_us}, 1e6 * extract(epoch FROM now()))"
+        );
+        Ok(self.run_script(&record).await?)
     }
 
     /// The store has another history than `saved`, so no position of the table says anything about its appends.
@@ -106,6 +129,18 @@ impl Database {
         if self.is_true(is_connected, "pg_restore").await? {
             return Err(Cause::DatabaseUnavailable
                 .with("the sink waits until pg_restore has left the database"));
+        }
+        Ok(())
+    }
+
+    /// Unlike `pg_restore`, an open `psql` alone is no sign of a restore.
+    async fn refuse_running_script(&self) -> Result<(), Problem> {
+        if self.has_table("reckon_state").await?
+            && let Some(name) = self.for_keys(&self.expand(AWAITED), &[]).await?.pop()
+        {
+            return Err(Cause::DatabaseUnavailable.with(format!(
+                "the sink waits until psql has left the database: it may still restore the {name}"
+            )));
         }
         Ok(())
     }

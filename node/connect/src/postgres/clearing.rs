@@ -23,6 +23,10 @@ use crate::problem::Problem;
 pub const CLEAR: &str = "data = NULL, data_bytes = NULL, erased = true";
 pub const IS_READABLE: &str = "(NOT erased OR data IS NOT NULL OR data_bytes IS NOT NULL)";
 
+/// Rows that were deleted earlier may have had the key.
+const NOTE_ERASURE: &str =
+    "UPDATE {schema}.reckon_changed SET is_erased = true WHERE NOT is_erased AND versions <> '{}'";
+
 /// Keys whose common update has failed.
 struct Failure {
     key_ids: Vec<String>,
@@ -43,6 +47,9 @@ pub async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Proble
     let found = database.client.execute_typed(&recorded, &[(&key_ids, Type::TEXT_ARRAY)]).await;
     check_count(found, key_ids.len(), "erased_keys")?;
     database.limit_statements(Duration::ZERO).await?;
+    if !key_ids.is_empty() {
+        database.run_script(NOTE_ERASURE).await?;
+    }
     let mut locked = find_locked(database, key_ids).await?;
     if !locked.is_empty() {
         sleep(LOCKED_ROW_PAUSE).await;
@@ -221,6 +228,7 @@ async fn clear(
     let verify = format!(
         "SELECT FROM {schema}.events WHERE position = ANY((SELECT $1)::bigint[]) AND {IS_READABLE}"
     );
+    let mut has_rows = false;
     loop {
         let started = Instant::now();
         let Some(slice) = client.query_typed_opt("FETCH slices", &[]).await? else { break };
@@ -235,8 +243,12 @@ async fn clear(
         }
         budget.credit(Instant::now(), started.elapsed());
         budget.credit_rows(Instant::now(), positions.len());
+        has_rows = true;
     }
     client.batch_execute("CLOSE slices").await?;
+    if has_rows {
+        database.run_script("SELECT {schema}.reckon_verify(true)").await?;
+    }
     Ok(find_readable(database, key_ids).await?.is_empty())
 }
 

@@ -12,6 +12,7 @@ use super::errors::{check_count, without_data};
 use super::lock::Role;
 use super::rebuild::Rebuilder;
 use super::state::{RebuildPhase, SchemaState};
+use super::statistics::AnalyzedTables;
 use super::watchdog::Work;
 use super::{Sink, clearing, statistics};
 use crate::limits::{
@@ -67,12 +68,20 @@ impl<'a> Eraser<'a> {
         while self.apply_page(&database).await? {}
         let mut failure = None;
         if !self.saved.is_empty() {
-            self.state =
-                self.sink.watch(&database, Work::Poll, SchemaState::find(&database)).await?;
             failure =
                 self.sink.watch(&database, Work::Poll, clearing::find_failure(&database)).await?;
+            // In this order, a retry that ends in between shows as a failure or as outdated statistics.
+            self.state =
+                self.sink.watch(&database, Work::Poll, SchemaState::find(&database)).await?;
         }
         self.database = Some(database);
+        if self.state.take_if(|it| it.is_loaded_twice).is_some() {
+            return Err(Cause::TablesMixed.with(format!(
+                "a dump was loaded into the existing tables of the schema {}, so they can have duplicate, removed or \
+                 erased rows; stop the sink, drop the schema, and load the dump again",
+                self.sink.options.schema
+            )));
+        }
         if let Some(state) = &self.state {
             self.sink.supervise(state);
         }
@@ -174,8 +183,9 @@ impl<'a> Eraser<'a> {
         let is_first = database.lock_checkpoint("erasures").await? == self.saved;
         if is_first {
             database.limit_statements(ERASURE_TIME_MAX).await?;
-            let advance =
-                format!("UPDATE {schema}.checkpoint SET erasures = $1, table_id = tableoid");
+            let advance = format!(
+                "UPDATE {schema}.checkpoint SET erasures = $1, table_id = pg_relation_filenode(tableoid)"
+            );
             check_count(
                 client.execute_typed(&advance, &[(&checkpoint, Type::TEXT)]).await,
                 1,
@@ -214,7 +224,9 @@ pub async fn finish(sink: &Sink<'_>) -> Result<(), Problem> {
             if state.unanalyzed.is_none() {
                 return outcome;
             }
-            return outcome.and(statistics::refresh(sink, DATABASE_TIMEOUT).await);
+            return outcome.and(
+                statistics::refresh(sink, DATABASE_TIMEOUT, &mut AnalyzedTables::default()).await,
+            );
         }
     }
 }

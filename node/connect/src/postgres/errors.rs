@@ -5,6 +5,9 @@ use tokio_postgres::error::DbError;
 
 use crate::problem::{Cause, Problem};
 
+/// The SQLSTATE of `reckon_refuse`.
+pub const REFUSAL: &str = "RK100";
+
 /// Frequent codes and classes, from appendix A of the manual of PostgreSQL. The first match applies.
 const MEANINGS: [(&str, &str); 20] = [
     ("22003", "number out of range"),
@@ -50,6 +53,9 @@ impl From<Error> for Problem {
 pub fn without_data(error: Error) -> Problem {
     let Some(refusal) = error.as_db_error() else { return error.into() };
     let code = refusal.code().code();
+    if code == REFUSAL {
+        return Cause::TriggerFailed.with(refusal.message());
+    }
     let mut parts = vec![format!("SQLSTATE {code}")];
     parts.extend(
         MEANINGS

@@ -14,7 +14,7 @@ use tokio_postgres::types::Type;
 
 use super::Sink;
 use super::database::Database;
-use super::errors::without_data;
+use super::errors::{REFUSAL, without_data};
 use super::lock::Role;
 use super::setup::{self, Setup};
 use super::state::{RebuildPhase, SchemaState};
@@ -24,8 +24,6 @@ use crate::limits::{ERASURE_LOCK_TIMEOUT, REPLAY_TIMEOUT, RETRY_PAUSE, TRANSACTI
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
 
-/// The SQLSTATE of `reckon_refuse`.
-const REFUSAL: &str = "RK003";
 const DISCARD: &str =
     "DROP SCHEMA IF EXISTS {next}, {work} CASCADE; DELETE FROM {schema}.reckon_pending";
 const NOTE_READERS: &str = "UPDATE {schema}.reckon_state SET rebuild_readers = ARRAY(SELECT id FROM {work}.reckon_readers())";

@@ -27,6 +27,7 @@ pub struct Rows<'a> {
     has_rules: bool,
     /// `None`: the table has neither triggers nor rules, so each statement has its effect.
     effects: Option<Effects>,
+    has_removals: bool,
 }
 
 impl<'a> Rows<'a> {
@@ -49,15 +50,20 @@ impl<'a> Rows<'a> {
             copy,
             has_rules,
             effects: (has_triggers || has_rules).then(Effects::default),
+            has_removals: false,
         })
     }
 
     /// Verifies the changes. Must precede the commit, after which a pooler may use a session without the statement.
     pub async fn close(self) -> Result<(), Problem> {
-        match &self.effects {
-            Some(effects) => effects.verify(self.database).await,
-            None => Ok(()),
+        if let Some(effects) = &self.effects {
+            effects.verify(self.database).await?;
         }
+        if self.has_removals {
+            let verify = "SELECT {schema}.reckon_verify(false)";
+            self.database.run_script(verify).await.map_err(without_data)?;
+        }
+        Ok(())
     }
 
     /// Applies changes in their order. The caller has the lock. Returns the number of events.
@@ -75,6 +81,7 @@ impl<'a> Rows<'a> {
         }
         mark_erased(self.database, &mut changes).await?;
         let count = changes.iter().filter(|it| matches!(it, Kind::Event(_))).count();
+        self.has_removals |= count < changes.len();
         let runs = changes.chunk_by(|one, next| discriminant(one) == discriminant(next)).count();
         // A session looks idle to the watchdog while it receives large parameters.
         if !self.has_rules

@@ -6,6 +6,7 @@ use uuid::Uuid;
 use super::clearing::{CLEAR, IS_READABLE};
 use super::database::Database;
 use super::encoder::COLUMNS;
+use super::errors::REFUSAL;
 use crate::limits::SWITCH_LOCK_TIME_MAX;
 
 /// Whether the row `t` of `pg_class` belongs to the read model; the schema may also have tables of an application.
@@ -38,6 +39,7 @@ impl Database {
             .replace("{columns}", COLUMNS)
             .replace("{is_filled}", IS_FILLED)
             .replace("{written_table}", WRITTEN_TABLE)
+            .replace("{refusal}", REFUSAL)
             .replace("{clear}", CLEAR)
             .replace("{is_readable}", IS_READABLE)
             .replace("{switch_lock_ms}", &SWITCH_LOCK_TIME_MAX.as_millis().to_string())

@@ -16,6 +16,7 @@ use crate::problem::{Cause, Problem};
 const STATE_AND_FUNCTIONS: &str = concat!(
     include_str!("sql/state.sql"),
     include_str!("sql/setup.sql"),
+    include_str!("sql/derived.sql"),
     include_str!("sql/removal.sql"),
     include_str!("sql/wait.sql")
 );
@@ -73,6 +74,7 @@ impl Setup {
         client.batch_execute(&include_str!("sql/tables.sql").replace("{schema}", target)).await?;
         let insert = format!("INSERT INTO {target}.checkpoint (setup_digest) VALUES ($1)");
         client.execute_typed(&insert, &[(&self.digest, Type::TEXT)]).await?;
+        detect_loads(database, target).await?;
         let run = format!("SELECT {schema}.reckon_run_setup($1, '{target}')");
         client.execute_typed(&run, &[(&self.text, Type::TEXT)]).await.map(drop)
     }
@@ -92,6 +94,7 @@ pub async fn ensure_tables(database: &Database, source: &SetupSource<'_>) -> Res
         act_as_owner(database).await?;
         database.run_script(STATE_AND_FUNCTIONS).await?;
         database.run_script(include_str!("sql/adopt.sql")).await?;
+        detect_loads(database, &database.schema).await?;
     }
     Ok(database.client.batch_execute("COMMIT").await?)
 }
@@ -123,6 +126,14 @@ pub fn describe_failure(error: Error) -> Problem {
     cause.with(format!("the setup failed{place}, and nothing was created: {message}{hint}"))
 }
 
+async fn detect_loads(database: &Database, target: &str) -> Result<(), Error> {
+    let create = format!(
+        "CREATE OR REPLACE TRIGGER reckon_note_load BEFORE INSERT ON {target}.checkpoint
+         FOR EACH ROW EXECUTE FUNCTION {{schema}}.reckon_note_load()"
+    );
+    database.run_script(&create).await
+}
+
 async fn create_schema(database: &Database, setup: &Setup) -> Result<(), Problem> {
     let schema = &database.schema;
     database.refuse_running_restore().await?;
@@ -138,7 +149,8 @@ async fn create_schema(database: &Database, setup: &Setup) -> Result<(), Problem
     let earlier = database.for_keys(&objects, &[]).await?;
     setup.create_tables(database, schema).await.map_err(describe_failure)?;
     let record = format!(
-        "UPDATE {schema}.reckon_state SET setup_objects = ARRAY({objects} EXCEPT SELECT unnest($1))"
+        "UPDATE {schema}.reckon_state
+         SET is_loaded_twice = false, setup_objects = ARRAY({objects} EXCEPT SELECT unnest($1))"
     );
     database.for_keys(&record, &earlier).await?;
     Ok(())

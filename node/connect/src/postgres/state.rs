@@ -17,6 +17,9 @@ pub struct SchemaState {
     pub abandoned_tables: Option<String>,
     /// The tables whose policies can hide rows from the triggers.
     pub restricted_tables: Option<String>,
+    /// The materialized views that have had no refresh since an erasure.
+    pub outdated_views: Option<String>,
+    pub is_loaded_twice: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -32,30 +35,31 @@ pub enum RebuildPhase {
 }
 
 /// Without the limit, the planner expects many rows and spends a second on JIT compilation.
+/// It locks `reckon_state` first, as `DROP SCHEMA` does.
 const READ: &str = "
     SELECT setup_digest, rebuild_digest, rebuild_failure, rebuild_readers IS NOT NULL AS is_complete,
+      is_loaded_twice, outdated_views,
       (SELECT count(*) FROM pg_namespace WHERE nspname IN ('{next}', '{work}')) AS schemas,
       rebuild_source IS NOT DISTINCT FROM to_regclass('{schema}.events')::oid AS has_source,
       abs(extract(epoch FROM clock_timestamp() - switched_at))::float8 AS switched_s,
       (SELECT min(turn) FROM {schema}.reckon_pending) AS first_turn,
       (SELECT max(turn) FROM {schema}.reckon_pending) AS last_turn,
-      (SELECT nullif(concat_ws(' ', erasures, c.tableoid, count(*), sum(has_data::int)), analyzed)
+      (SELECT nullif(concat_ws(' ', erasures, c.tableoid, count(*), sum(has_data::int), outdated_views), analyzed)
        FROM {schema}.erased_keys WHERE failure IS NOT NULL HAVING EXISTS (TABLE {schema}.erased_keys)) AS unanalyzed,
       (SELECT string_agg(name, ', ') FROM unnest(abandoned_tables) AS name WHERE EXISTS (
          SELECT FROM pg_class WHERE format('%s.%I', relnamespace::regnamespace, relname) = name)) AS abandoned,
       EXISTS (SELECT FROM pg_class WHERE relrowsecurity AND relnamespace = to_regnamespace('{schema}')
               AND row_security_active(oid)) AS has_policies
-    FROM {schema}.checkpoint c, {schema}.reckon_state LIMIT 1";
+    FROM {schema}.reckon_state, {schema}.checkpoint c,
+      (SELECT string_agg(name, ', ' ORDER BY name) AS outdated_views FROM {schema}.reckon_copies()
+       WHERE is_view AND (is_outdated OR keeps_samples)) AS views
+    LIMIT 1";
 
-/// A trigger needs all rows for `SELECT`, `UPDATE` and `DELETE`.
 const RESTRICTED_TABLES: &str = "
-    WITH t AS MATERIALIZED (SELECT oid, relname FROM pg_class WHERE relrowsecurity AND row_security_active(oid))
-    SELECT string_agg(quote_ident(relname), ', ' ORDER BY relname) FROM t WHERE {is_filled} AND EXISTS (
-      SELECT FROM unnest(ARRAY['r', 'w', 'd']) AS command WHERE (
-        SELECT bool_or(polpermissive AND is_open) AND bool_and(polpermissive OR is_open)
-        FROM pg_policy, LATERAL (SELECT pg_get_expr(polqual, polrelid) = 'true' AS is_open) AS condition
-        WHERE polrelid = t.oid AND polcmd::text IN ('*', command)
-          AND EXISTS (SELECT FROM unnest(polroles) AS id WHERE id = 0 OR pg_has_role(id, 'USAGE'))) IS NOT TRUE)";
+    WITH t AS MATERIALIZED (
+      SELECT oid FROM pg_class WHERE relkind IN ('r', 'p') AND relnamespace = to_regnamespace('{schema}'))
+    SELECT nullif(array_to_string({schema}.reckon_hidden(array_agg(oid), array_agg(oid), true), ', '), '')
+    FROM t WHERE {is_filled}";
 
 impl SchemaState {
     pub async fn read(database: &Database) -> Result<Self, Problem> {
@@ -91,6 +95,8 @@ impl SchemaState {
             unanalyzed: row.try_get("unanalyzed")?,
             abandoned_tables: row.try_get("abandoned")?,
             restricted_tables,
+            outdated_views: row.try_get("outdated_views")?,
+            is_loaded_twice: row.try_get("is_loaded_twice")?,
         })
     }
 

@@ -1,5 +1,6 @@
 //! Refreshes the statistics of the planner after erasures: they contain whole values of sampled rows.
 
+use std::collections::HashSet;
 use std::convert::Infallible;
 use std::time::Duration;
 
@@ -13,108 +14,125 @@ use super::errors::without_data;
 use super::lock::Role;
 use super::state::{RebuildPhase, SchemaState};
 use super::watchdog::Work;
-use crate::limits::{ANALYZE_LOCK_TIMEOUT, ANALYZE_PAUSE};
+use crate::limits::{
+    ANALYZE_LOCK_TIMEOUT, ANALYZE_PAUSE, AUTOVACUUM_CANCEL_INTERVAL, ERASURE_LOCK_TIMEOUT,
+};
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
 
-/// The switch of a rebuild changes the names of tables, but not their ids.
+/// The switch of a rebuild changes the names of tables, but not their ids. Partitioned tables precede their partitions.
 const TABLES: &str = "
-    SELECT t.oid, format('%s.%I', relnamespace::regnamespace, relname) FROM pg_class t
+    SELECT t.oid, {schema}.reckon_name(t.oid) FROM pg_class t
     WHERE relkind IN ('r', 'p') AND relname NOT IN ('checkpoint', 'erased_keys')
-      AND (relnamespace = to_regnamespace('{next}') OR {is_filled})";
-const IS_IN_MAINTENANCE: &str = "EXISTS (
-    SELECT FROM pg_locks JOIN pg_stat_activity USING (pid)
-    WHERE granted AND datname = current_database()
-      AND relation IN (SELECT $1::oid UNION SELECT relid FROM pg_partition_tree($1::oid))
-      AND (application_name = 'reckon-connect Rebuild' OR pid IN (
-        SELECT pid FROM pg_stat_progress_vacuum UNION SELECT pid FROM pg_stat_progress_analyze
-        UNION SELECT pid FROM pg_stat_progress_create_index)))";
+      AND (relnamespace = to_regnamespace('{next}') OR {is_filled})
+      OR t.oid IN (SELECT id FROM {schema}.reckon_copies()
+                   WHERE NOT is_view OR NOT is_outdated AND {schema}.reckon_may_analyze(id))
+    ORDER BY relkind";
+
+/// The tables that a retry can skip while the state of the erasures stays the same.
+#[derive(Debug, Default)]
+pub struct AnalyzedTables {
+    erasures: String,
+    ids: HashSet<Oid>,
+}
 
 /// Runs whenever the eraser finds the statistics outdated.
 pub async fn keep_refreshing(sink: &Sink<'_>) -> Infallible {
+    let mut next_long_wait = Instant::now();
     loop {
         sink.outdated_statistics.notified().await;
-        if refresh(sink, ANALYZE_LOCK_TIMEOUT).await.is_err() {
-            retry_refresh(sink).await;
+        let started = Instant::now();
+        let mut analyzed = AnalyzedTables::default();
+        let mut lock_timeout = ANALYZE_LOCK_TIMEOUT;
+        while let Err(problem) = refresh(sink, lock_timeout, &mut analyzed).await {
+            if started.elapsed() >= sink.options.slow_after() {
+                sink.status.set_problem(Part::Statistics, Some(problem));
+            }
+            sleep(ANALYZE_PAUSE).await;
+            lock_timeout = if Instant::now() < next_long_wait {
+                ANALYZE_LOCK_TIMEOUT
+            } else {
+                next_long_wait = Instant::now() + AUTOVACUUM_CANCEL_INTERVAL;
+                ERASURE_LOCK_TIMEOUT
+            };
         }
         sleep(ANALYZE_PAUSE).await;
     }
 }
 
 /// Confirms the erasures that the rows have shown before the refresh.
-pub async fn refresh(sink: &Sink<'_>, lock_timeout: Duration) -> Result<(), Problem> {
+pub async fn refresh(
+    sink: &Sink<'_>,
+    lock_timeout: Duration,
+    analyzed: &mut AnalyzedTables,
+) -> Result<(), Problem> {
     let cleared = sink.cleared.borrow().clone();
     let database = sink.connect().await?;
-    sink.watch(&database, Work::Background, analyze_tables(&database, lock_timeout)).await?;
+    sink.watch(&database, Work::Background, analyze_tables(&database, lock_timeout, analyzed))
+        .await?;
     sink.status.confirm_erasures(cleared);
     sink.status.set_problem(Part::Statistics, None);
     Ok(())
 }
 
-async fn retry_refresh(sink: &Sink<'_>) {
-    let mut failing_since = Instant::now();
-    loop {
-        sleep(ANALYZE_PAUSE).await;
-        let cleared = sink.cleared.borrow().clone();
-        let Err(problem) = refresh(sink, ANALYZE_LOCK_TIMEOUT).await else { return };
-        if problem.cause == Cause::StatisticsOutdated {
-            failing_since = Instant::now();
-            // A vacuum can take hours, and is no stall. Only a sink that keeps running can keep warning instead.
-            if !sink.options.until_caught_up {
-                sink.status.confirm_erasures(cleared);
-            }
-        } else if failing_since.elapsed() < sink.options.slow_after() {
-            continue;
-        }
-        sink.status.set_problem(Part::Statistics, Some(problem));
-    }
-}
-
-async fn analyze_tables(database: &Database, lock_timeout: Duration) -> Result<(), Problem> {
+async fn analyze_tables(
+    database: &Database,
+    lock_timeout: Duration,
+    analyzed: &mut AnalyzedTables,
+) -> Result<(), Problem> {
     let Database { client, schema, .. } = database;
     let Some(SchemaState { unanalyzed: Some(erasures), pending, phase, .. }) =
         SchemaState::find(database).await?
     else {
         return Ok(());
     };
+    // Otherwise the tables of a rebuild may still have the data.
+    let is_final = pending.is_none() || phase == RebuildPhase::None;
+    if analyzed.erasures != erasures {
+        *analyzed = AnalyzedTables { erasures: erasures.clone(), ids: HashSet::new() };
+    }
     let begin = format!(
         "{}; SET LOCAL jit = off; SET LOCAL statement_timeout = 0; SET LOCAL lock_timeout = {}",
         database.begin_statements(Role::Statistics),
         lock_timeout.as_millis()
     );
     let analyze = format!("SELECT {schema}.reckon_analyze(oid) FROM pg_class WHERE oid = $1");
-    let mut problems = Vec::new();
+    let mut problem = None;
     client.batch_execute(&begin).await?;
     let tables = client.query_typed(&database.expand(TABLES), &[]).await?;
     client.batch_execute("COMMIT").await?;
     for table in tables {
         let id: Oid = table.try_get(0)?;
+        if analyzed.ids.contains(&id) {
+            continue;
+        }
         client.batch_execute(&begin).await?;
-        let analyzed = client.execute_typed(&analyze, &[(&id, Type::OID)]).await;
+        let outcome = client.execute_typed(&analyze, &[(&id, Type::OID)]).await;
         client.batch_execute("COMMIT").await.map_err(without_data)?;
-        let Err(error) = analyzed else { continue };
-        let name: &str = table.try_get(1)?;
-        let risk = format!("the statistics of {name} may still have erased data");
-        let is_locked = error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE);
-        problems.push(
-            if is_locked && database.is_true(IS_IN_MAINTENANCE, &id.to_string()).await? {
-                Cause::StatisticsOutdated.with(format!(
-                    "{risk} until a running VACUUM, ANALYZE, CREATE INDEX or rebuild ends"
-                ))
-            } else {
-                Cause::ErasureIncomplete.with(format!("{risk}: {}", without_data(error).message))
-            },
-        );
+        if let Err(error) = outcome {
+            problem = Some(describe_failure(table.try_get(1)?, error));
+        } else if is_final {
+            analyzed.ids.insert(id);
+        }
     }
-    if let Some(problem) = problems.into_iter().min_by_key(|it| it.cause.is_warning()) {
+    if let Some(problem) = problem {
         return Err(problem);
     }
-    // Otherwise the tables of a rebuild may have had the data still.
-    if pending.is_none() || phase == RebuildPhase::None {
+    if is_final {
         let record = format!("UPDATE {schema}.reckon_state SET analyzed = $1");
         client.batch_execute(&begin).await?;
         client.execute_typed(&record, &[(&erasures, Type::TEXT)]).await?;
         client.batch_execute("COMMIT").await?;
     }
     Ok(())
+}
+
+fn describe_failure(table: &str, error: tokio_postgres::Error) -> Problem {
+    let cause = if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) {
+        "ANALYZE waits for a lock, such as that of a VACUUM or CREATE INDEX".to_owned()
+    } else {
+        without_data(error).message
+    };
+    Cause::ErasureIncomplete
+        .with(format!("the statistics of {table} may still have erased data: {cause}"))
 }

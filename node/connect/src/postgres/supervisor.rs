@@ -23,11 +23,18 @@ impl Sink<'_> {
         self.status.set_problem(Part::OldTables, abandoned);
         let hidden = state.restricted_tables.as_ref().map(|tables| {
             Cause::RowsHidden.with(format!(
-                "row security of {tables} applies to the sink, so its triggers can miss rows in an erasure or removal; \
+                "row security of {tables} applies to the sink, so its triggers can miss rows, and erasures and removals will fail; \
                  add a policy USING (true) for its role to the setup, and rebuild"
             ))
         });
         self.status.set_problem(Part::Policies, hidden);
+        let outdated = state.outdated_views.as_ref().map(|views| {
+            Cause::ViewOutdated.with(format!(
+                "erased data may still be in {views}; run REFRESH MATERIALIZED VIEW for each, and create an \
+                 empty one again: it keeps its statistics"
+            ))
+        });
+        self.status.set_problem(Part::Views, outdated);
     }
 
     fn compare_setup(&self, state: &SchemaState) {

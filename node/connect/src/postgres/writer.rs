@@ -179,22 +179,11 @@ impl<'a> Writer<'a> {
     }
 
     async fn follow(&mut self, database: &Database) -> Result<(), Interruption> {
-        let status = &self.sink.status;
         let mut inbox = self.open_inbox();
         let mut backlog = Backlog::default();
         backlog.push(inbox.next().await?.ok_or(Interruption::Again)?);
-        // The next event may keep failing, and the store must still learn how far the table is.
-        let has_failed = self.pause.is_some();
-        if let Some(first) = backlog.take(0, &[]).end
-            && (first.text != self.saved || has_failed && !status.knows(&first))
-        {
-            // The eraser starts at the very first checkpoint, so it must not be merged with later ones.
-            self.begin(database).await?;
-            self.watch(database, database.note_restore(&self.saved, &first.text)).await?;
-            self.commit(database, &first, true).await?;
-            if has_failed {
-                status.note_durable(first);
-            }
+        if let Some(first) = backlog.take(0, &[]).end {
+            self.save_first(database, first).await?;
         }
         loop {
             if backlog.is_empty() {
@@ -210,6 +199,42 @@ impl<'a> Writer<'a> {
                 return Ok(());
             }
         }
+    }
+
+    /// The eraser starts at the very first checkpoint, so it must not be merged with later ones.
+    async fn save_first(
+        &mut self,
+        database: &Database,
+        first: Checkpoint,
+    ) -> Result<(), Interruption> {
+        let status = &self.sink.status;
+        let is_known =
+            self.watch(database, database.knows_history(&self.saved, &first.text)).await?;
+        // The next event may keep failing, and the store must still learn how far the table is.
+        let has_failed = self.pause.is_some();
+        if is_known && first.text == self.saved && (!has_failed || status.knows(&first)) {
+            return Ok(());
+        }
+        let store_us = if is_known { None } else { Some(self.read_store_time().await?) };
+        self.begin(database).await?;
+        if let Some(store_us) = store_us {
+            self.watch(database, database.note_history(store_us)).await?;
+        }
+        self.commit(database, &first, true).await?;
+        if has_failed {
+            status.note_durable(first);
+        }
+        Ok(())
+    }
+
+    /// The time of the last command in the log of the store.
+    async fn read_store_time(&self) -> Result<u64, Problem> {
+        let subscription = Some(self.sink.options.subscription.as_str().into());
+        let request = v1::ListErasedKeysRequest { subscription, checkpoint: String::new() };
+        let listed = self.sink.store.list_erased_keys(request).await?;
+        let checkpoint = v1::ReaderCheckpoint::parse(&listed.checkpoint).unwrap_or_default();
+        let cursor = checkpoint.erasures.unwrap_or_default();
+        Ok(cursor.epoch_us.max(cursor.next_epoch_us))
     }
 
     /// Runs one transaction. Returns whether it has caught up.

@@ -38,7 +38,9 @@ async fn sink_behind_a_slow_one_raises_no_alarm() {
     let Some(fixture) = Fixture::start(1, &slow).await else { return };
     fixture.reckon("append order-1 --type A --data 1");
     let _first = fixture.start_sink();
-    fixture.database.wait_for(SLEEPING, "1").await;
+    // On a busy machine, the trigger can end between two queries.
+    let has_begun = format!("SELECT ({SLEEPING}) > 0 OR EXISTS (TABLE model.events)");
+    fixture.database.wait_for(&has_begun, "t").await;
     let second = fixture.command(&fixture.store, EARLY_REPORTS).arg("--until-caught-up").output();
     let second = tokio::time::timeout(reckon_testkit::DEADLINE, second).await.unwrap().unwrap();
     let log = String::from_utf8_lossy(&second.stderr);

@@ -1,5 +1,7 @@
 //! A dump of the schema is restored while a sink runs.
 
+use reckon_testkit::eventually;
+
 use super::{Fixture, PROCEED, SLEEPING, WAIT, assert_fails, note_old_data};
 
 #[tokio::test]
@@ -17,7 +19,8 @@ async fn sink_repeats_erasure_only_after_the_restore() {
     for next in ["DROP TRIGGER", "INSERT INTO model.events", "CREATE TRIGGER"] {
         let part;
         (part, rest) = rest.split_at(rest.find(next).unwrap());
-        database.query(part).await;
+        // Each part has its own session, without the settings of the dump.
+        database.query(&format!("SET check_function_bodies = off; {part}")).await;
         assert_fails(fixture.catch_up("all").await, &["finish the restore"]);
     }
     database.query(rest).await;
@@ -40,4 +43,40 @@ async fn sink_repeats_erasure_only_after_the_restore() {
     };
     tokio::join!(database.query(&other_job), working);
     fixture.assert_equals_export(&fixture.store).await;
+}
+
+#[tokio::test]
+async fn load_by_psql_is_awaited_or_reported() {
+    // A dump has its foreign keys in the order of their names.
+    let setup = "CREATE TABLE proceed (); CREATE TABLE users (position bigint REFERENCES events ON DELETE CASCADE)";
+    let Some(fixture) = Fixture::start(1, setup).await else { return };
+    let database = &fixture.database;
+    fixture.reckon("append order-1 --type A");
+    fixture.catch_up("all").await.unwrap();
+    database.query("INSERT INTO model.users SELECT position FROM model.events").await;
+    let dump = database.dump();
+    fixture.reckon("stream delete order-1 --yes");
+
+    let (start, foreign_key) = dump.split_at(dump.rfind("ALTER TABLE ONLY model.users").unwrap());
+    let truncate = "SET search_path = model; CREATE TEMP TABLE saved AS TABLE checkpoint; TRUNCATE checkpoint, proceed;
+        COMMIT; INSERT INTO checkpoint TABLE saved";
+    for (start, end, awaited) in [(start, foreign_key, "on users"), (truncate, "", "the rows")] {
+        database.query(start).await;
+        let rest = format!("DO $$ BEGIN {WAIT}; END $$; {end}");
+        let waiting = async {
+            database.wait_for(SLEEPING, "1").await;
+            assert_fails(fixture.catch_up("all").await, &["until psql", awaited]);
+            database.query(PROCEED).await;
+        };
+        tokio::join!(database.query(&rest), waiting);
+        // The session of a `psql` can outlast its process.
+        eventually("the sink continues", || async { fixture.catch_up("all").await.ok() }).await;
+    }
+    assert_eq!(database.query("TABLE model.users").await, "");
+
+    // As if the sink had created the schema before the dump could. `psql` continues after errors.
+    for insert in dump.lines().filter(|it| it.starts_with("INSERT INTO")) {
+        let _ = database.try_query(insert).await;
+    }
+    assert_fails(fixture.catch_up("all").await, &["TablesMixed"]);
 }

@@ -139,15 +139,19 @@ async fn statistics_of_later_tables_lose_erased_values() {
 #[tokio::test]
 async fn statistics_of_emptied_partitions_lose_values() {
     let setup = "CREATE TABLE kinds (id int PRIMARY KEY); INSERT INTO kinds VALUES (7);
-        CREATE TABLE names (name text, kind int NOT NULL REFERENCES kinds, age int NOT NULL CHECK (age > 0)) PARTITION BY HASH (name);
-        CREATE TABLE even PARTITION OF names FOR VALUES WITH (MODULUS 2, REMAINDER 0);
-        CREATE TABLE odd PARTITION OF names FOR VALUES WITH (MODULUS 2, REMAINDER 1);
-        INSERT INTO names SELECT 'Ada' || n, 7, n FROM generate_series(1, 20) AS n; ANALYZE names; DELETE FROM names";
+        CREATE TABLE names (name text, kind int NOT NULL REFERENCES kinds, age int NOT NULL CHECK (age > 0)) PARTITION BY HASH (name, age);
+        DO $$ BEGIN FOR n IN 0..4 LOOP
+          EXECUTE format('CREATE TABLE part%s PARTITION OF names FOR VALUES WITH (MODULUS 5, REMAINDER %1$s)', n);
+        END LOOP; END $$;
+        CREATE TABLE pairs (name text, age int) PARTITION BY RANGE (name, age);
+        CREATE TABLE low PARTITION OF pairs FOR VALUES FROM ('Ada1', 5) TO ('Ada2', 0); CREATE TABLE rest PARTITION OF pairs DEFAULT;
+        INSERT INTO pairs VALUES ('Ada1', 5), ('Ada2', 1); ANALYZE pairs; DELETE FROM pairs;
+        INSERT INTO names SELECT 'Ada' || n, 7, 99 - n FROM generate_series(1, 60) AS n; ANALYZE names; DELETE FROM names";
     let Some(fixture) = Fixture::start(1, setup).await else { return };
     append(&fixture.store.connect(), &["user-1", "user-2"], &[event("1")]).await;
     fixture.catch_up("all").await.unwrap();
     let sampled = "SELECT count(*), (SELECT count(*) FROM model.names) FROM pg_stats s WHERE schemaname = 'model' AND s::text ~ 'Ada'";
-    assert_eq!(fixture.database.query(sampled).await, "3|0");
+    assert_eq!(fixture.database.query(sampled).await, "7|0");
     for stream in ["user-1", "user-2"] {
         fixture.reckon(&format!("erase --stream {stream} --yes"));
         fixture.catch_up("all").await.unwrap();
@@ -156,49 +160,44 @@ async fn statistics_of_emptied_partitions_lose_values() {
 }
 
 #[tokio::test]
-async fn outdated_statistics_are_owed_or_warned_of() {
+async fn erasure_is_owed_while_analyze_waits() {
     let setup = format!(
         "CREATE TABLE proceed (); CREATE TABLE names AS SELECT 1 AS id;
          CREATE FUNCTION wait() RETURNS int LANGUAGE plpgsql AS $$ BEGIN {WAIT}; RETURN 1; END $$;
          CREATE FUNCTION slow(int) RETURNS int IMMUTABLE LANGUAGE plpgsql AS 'BEGIN RETURN model.wait(); END'"
     );
-    let check = async |obstacle: &str, reason: &str, is_owed: bool| {
-        let Some(fixture) = Fixture::start(1, &setup).await else { return };
-        let database = &fixture.database;
-        fixture.reckon("append user-1 --type A --data 1");
-        fixture.catch_up("all").await.unwrap();
-        let erasing = async {
-            database.wait_for(SLEEPING, "1").await;
-            fixture.reckon("erase --stream user-1 --yes");
-            fixture
-                .wait_for_health("the erasure is owed", |it| it.reason.contains("not confirmed"))
-                .await;
-            let _sink = fixture.start_sink_with("all --slow-after-seconds 2");
-            let health = fixture.wait_for_health(reason, |it| {
-                it.reader_problem.as_ref().is_some_and(|it| it.reason == reason)
-                    && it.reason.contains("not confirmed") == is_owed
-            });
-            assert_eq!(health.await.stalled, is_owed);
-            database.query(PROCEED).await;
-            fixture
-                .wait_for_health("the erasure is complete", |it| {
-                    it.reason.is_empty() && it.reader_problem.is_none()
-                })
-                .await;
-        };
-        tokio::join!(database.query(obstacle), erasing);
+    let Some(fixture) = Fixture::start(1, &setup).await else { return };
+    let database = &fixture.database;
+    fixture.reckon("append user-1 --type A --data 1");
+    let _sink = fixture.start_sink_with("all --slow-after-seconds 2");
+    fixture
+        .wait_for_health("the sink has reported", |it| it.consumers == 1 && it.lag_events == 0)
+        .await;
+    database.wait_for("SELECT count(*) FROM model.events", "1").await;
+    let erasing = async {
+        database.wait_for(SLEEPING, "1").await;
+        fixture.reckon("erase --stream user-1 --yes");
+        let health = fixture.wait_for_health("the erasure is owed", |it| {
+            it.reason.contains("statistics of model.names") && it.reason.contains("not confirmed")
+        });
+        assert!(health.await.stalled);
+        database.query(PROCEED).await;
+        fixture
+            .wait_for_health("the erasure is complete", |it| {
+                it.reason.is_empty() && it.reader_problem.is_none()
+            })
+            .await;
     };
-    tokio::join!(
-        check("LOCK model.names IN SHARE MODE; SELECT model.wait()", "ErasureIncomplete", true),
-        check("CREATE INDEX ON model.names (model.slow(id))", "StatisticsOutdated", false)
-    );
+    tokio::join!(database.query("CREATE INDEX ON model.names (model.slow(id))"), erasing);
 }
 
 #[tokio::test]
 async fn policy_that_hides_derived_rows_is_reported() {
-    let setup =
-        "CREATE TABLE names (tenant text); CREATE POLICY tenant ON names USING (tenant = 'a')";
-    let Some(fixture) = Fixture::start(1, setup).await else { return };
+    let setup = format!(
+        "CREATE TABLE names (tenant text); CREATE POLICY tenant ON names USING (tenant = 'a'); {}",
+        trigger("clear", "INSERT", "DELETE FROM names")
+    );
+    let Some(fixture) = Fixture::start(1, &setup).await else { return };
     fixture.catch_up("all").await.unwrap();
     for (change, is_reported) in [
         ("ALTER TABLE model.names ENABLE ROW LEVEL SECURITY", false),

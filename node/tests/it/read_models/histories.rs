@@ -152,4 +152,14 @@ async fn wait_succeeds_only_in_history_of_append() {
     );
     fixture.catch_up_with(&second, "orders").await.unwrap();
     wait(&new, "0").await.unwrap();
+
+    // No row of this schema contradicts the lost append.
+    let third = restore(&location, "third").await;
+    database.query("DROP SCHEMA model CASCADE").await;
+    fixture.catch_up_with(&third, "orders").await.unwrap();
+    let later = [(); 8].map(|()| append(&third, "Other"));
+    fixture.catch_up_with(&third, "orders").await.unwrap();
+    assert_fails(wait(&lost, "0").await, &["cannot be verified"]);
+    wait(&kept, "0").await.unwrap();
+    wait(&later[0], "0").await.unwrap();
 }

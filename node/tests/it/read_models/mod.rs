@@ -4,6 +4,7 @@ mod backfill;
 mod changes;
 mod crashes;
 mod delays;
+mod derived;
 mod dumps;
 mod effects;
 mod histories;

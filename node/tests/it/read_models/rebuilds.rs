@@ -92,6 +92,7 @@ async fn rebuild_under_load_and_kills_equals_fresh_fold() {
 
 #[tokio::test]
 async fn any_sink_repeats_changes_of_replayed_rows() {
+    let copy = "CREATE MATERIALIZED VIEW copied AS TABLE totals";
     let Some(fixture) = start_filled("").await else { return };
     let database = &fixture.database;
     database.query("CREATE SEQUENCE released").await;
@@ -102,7 +103,7 @@ async fn any_sink_repeats_changes_of_replayed_rows() {
     );
     let rebuilding = async {
         database.wait_for(SLEEPING, "1").await;
-        fixture.write("setup.sql", &totals(100, "NULL"));
+        fixture.write("setup.sql", &(totals(100, "NULL") + copy));
         let mut sink = fixture.start_sink_with(REBUILD);
         let health = fixture.wait_for_health("the switch waits", |it| {
             it.reader_problem.as_ref().is_some_and(|it| it.message.contains("end of a transaction"))
@@ -123,6 +124,11 @@ async fn any_sink_repeats_changes_of_replayed_rows() {
             .await;
         database.query("SELECT nextval('released')").await;
         database.wait_for(TOTALS, "order-1=200 user-1=0").await;
+        fixture
+            .wait_for_health("the view is named", |it| {
+                it.reader_problem.as_ref().is_some_and(|it| it.message.contains("model.copied"))
+            })
+            .await;
     };
     assert_eq!(tokio::join!(database.query(&reading), rebuilding).0, "order-1=1 user-1=1");
 }
@@ -198,6 +204,32 @@ async fn failed_rebuild_names_cause_and_changes_nothing() {
 }
 
 #[tokio::test]
+async fn rebuild_refuses_to_lose_added_partitions() {
+    let setup = |factor, more: &str| {
+        let create = "CREATE TABLE IF NOT EXISTS by_trigger PARTITION OF parts FOR VALUES IN (1)";
+        format!(
+            "{} CREATE TABLE parts (id int) PARTITION BY LIST (id); CREATE TABLE rest PARTITION OF parts DEFAULT; {more}",
+            totals(factor, create)
+        )
+    };
+    let inherited = "ALTER TABLE parts ADD PRIMARY KEY (id), ADD CHECK (id > 0), ADD at bigint DEFAULT 1 REFERENCES events;
+        CREATE INDEX ON parts (at); CREATE TRIGGER unused AFTER DELETE ON parts FOR EACH ROW EXECUTE FUNCTION fold()";
+    let Some(fixture) = Fixture::start(1, &setup(1, inherited)).await else { return };
+    fixture.reckon("append order-1 --type A");
+    fixture.catch_up("all").await.unwrap();
+    let by_hand =
+        "CREATE TABLE added PARTITION OF parts FOR VALUES IN (2); CREATE INDEX mine ON rest (id)";
+    let elsewhere = "CREATE TABLE public.far PARTITION OF parts FOR VALUES IN (3)";
+    fixture.database.query(&format!("SET search_path = model; {by_hand}; {elsewhere}")).await;
+    fixture.write("setup.sql", &setup(100, ""));
+    let lost = "lack index mine, partition table added, partition table public.far, which";
+    assert_fails(fixture.catch_up(REBUILD).await, &[lost]);
+    fixture.database.query("DROP TABLE public.far").await;
+    fixture.write("setup.sql", &setup(100, by_hand));
+    fixture.catch_up(REBUILD).await.unwrap();
+}
+
+#[tokio::test]
 async fn rebuild_without_record_of_setup_loses_nothing() {
     let Some(fixture) = start_filled("").await else { return };
     let by_hand = "ALTER TABLE totals ADD note text, ADD CONSTRAINT positive CHECK (total > 0);
@@ -236,7 +268,8 @@ async fn rebuild_mends_stopped_sink_of_first_version() {
     let expected = database.query(repaired).await;
     // A dump would lose the ids of the transactions, so this takes back what the later versions add.
     database.query(
-        "SET search_path = model; DROP TABLE reckon_state, reckon_pending;
+        "SET search_path = model; DROP TABLE reckon_state, reckon_pending, reckon_changed;
+         DROP TRIGGER reckon_note_load ON checkpoint;
          DO $$ BEGIN EXECUTE (SELECT 'DROP FUNCTION wait_for_append, ' || string_agg(proname, ',') FROM pg_proc
                               WHERE proname ^@ 'reckon'); END $$;
          UPDATE events SET data = NULL WHERE data_bytes IS NOT NULL; CREATE TABLE notes (n int);

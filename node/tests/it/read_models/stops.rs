@@ -26,7 +26,8 @@ async fn failing_triggers_stop_events_but_no_erasure() {
     events[37] = event(r#""secret""#);
     append(&client, &["order-1"], &events).await;
     let _sink = fixture.start_sink();
-    let health = fixture.wait_for_health("the sink stops", |it| it.reader_problem.is_some()).await;
+    let health =
+        fixture.wait_for_health("the sink stops", |it| it.reason.contains("TriggerFailed")).await;
     let position = database.query("SELECT position + 38 FROM model.events").await;
     assert!(health.stalled && !health.reason.contains("secret"), "{health:?}");
     assert_fails(

@@ -35,7 +35,7 @@ pub mod reason {
     /// The old tables of a sink serve while it fills those of a changed setup.
     pub const REBUILDING: &str = "Rebuilding";
     /// The other problems that a sink reports.
-    pub const SINK_STOPS: [&str; 11] = [
+    pub const SINK_STOPS: [&str; 12] = [
         "InvalidSetting",
         "DatabaseRefused",
         "MissingRight",
@@ -43,6 +43,7 @@ pub mod reason {
         "RebuildFailed",
         "TriggerFailed",
         "ErasureIncomplete",
+        "TablesMixed",
         "HistoryChanged",
         "SelectorChanged",
         "EventsMissing",

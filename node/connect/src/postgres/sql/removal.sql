@@ -32,6 +32,41 @@ BEGIN
     RETURN enabling;
 END $$;
 
+-- A statement that inserts one row. Where bounds or checks apply, it searches the combinations of the sampled values.
+-- A sample of one row keeps none of them.
+CREATE FUNCTION {schema}.reckon_analyze_placeholder(target regclass, family oid[]) RETURNS text LANGUAGE sql AS $$
+    WITH conditions AS (
+        SELECT concat_ws(' AND ', 'true', pg_get_partition_constraintdef(target),
+            string_agg(format('(%s) IS NOT FALSE', pg_get_expr(conbin, conrelid)), ' AND ')) AS condition
+        FROM pg_constraint WHERE conrelid = target AND contype = 'c'
+          AND NOT EXISTS (SELECT FROM pg_attribute WHERE attrelid = target AND attnum = ANY(conkey) AND attgenerated <> '')
+    ), columns AS (
+        SELECT quote_ident(attname) AS name, format_type(atttypid, atttypmod) AS type, nullif(attcollation, 0) AS collation_id, CASE
+            WHEN NOT attnotnull AND NOT typnotnull THEN NULL::text || sampled
+            WHEN sampled <> '{}' THEN sampled
+            ELSE ARRAY[CASE
+                WHEN typcategory = 'A' THEN '{}'
+                WHEN typcategory = 'D' THEN 'now'
+                WHEN typcategory = 'E' THEN (SELECT min(enumlabel::text) FROM pg_enum WHERE enumtypid = t.oid)
+                WHEN typcategory = 'I' THEN '::'
+                WHEN typcategory = 'R' THEN CASE typtype WHEN 'm' THEN '{}' ELSE 'empty' END
+                WHEN typname = 'tsvector' THEN ''
+                WHEN typname = 'uuid' THEN gen_random_uuid()::text
+                ELSE '0' END] END AS candidates
+        FROM conditions, pg_attribute a JOIN pg_type t ON t.oid = atttypid, LATERAL (SELECT ARRAY(
+            SELECT unnest(most_common_vals::text::text[] || histogram_bounds::text::text[])
+            FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+            JOIN pg_stats s ON (schemaname, tablename, s.attname) = (nspname, relname, a.attname)
+            WHERE c.oid = ANY(family) AND (typtype = 'd' AND pg_partition_root(target) IS NOT NULL
+               OR quote_ident(a.attname) IN (SELECT (regexp_matches(condition, '(?:"[^"]*")+|\w+', 'g'))[1]))) AS sampled) AS earlier
+        WHERE attrelid = target AND attnum > 0 AND attgenerated = '')
+    SELECT format('INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE SELECT %2$s FROM %s WHERE %s LIMIT 1 RETURNING ctid',
+        target, string_agg(name, ', '),
+        string_agg(format('(SELECT unnest(%L::text[])::%s %s) AS %s (%4$s)', candidates, type, 'COLLATE ' || collation_id::regcollation, name), ', '),
+        (TABLE conditions))
+    FROM columns
+$$;
+
 -- `ANALYZE` keeps the old values of an empty table, so it gets a row that no other transaction sees.
 CREATE FUNCTION {schema}.reckon_analyze_empty(target regclass) RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
@@ -55,24 +90,7 @@ BEGIN
         EXECUTE format('ALTER TABLE %s DROP CONSTRAINT %I', target, key.conname);
     END LOOP;
     SET CONSTRAINTS ALL DEFERRED;
-    EXECUTE (
-        SELECT format('INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE VALUES (%s) RETURNING ctid',
-            target, string_agg(quote_ident(attname), ', '), string_agg(quote_nullable(CASE
-                -- An earlier value fits the bounds and inherited checks of a partition. A sample of one row keeps none.
-                WHEN attnum IN (SELECT unnest(conkey) FROM pg_constraint WHERE conrelid = target AND contype = 'c')
-                  OR pg_get_partition_constraintdef(target) ~ ('\m' || attname || '\M') THEN (
-                    SELECT (coalesce(most_common_vals::text, histogram_bounds::text)::text[])[1]
-                    FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
-                    JOIN pg_stats s ON (schemaname, tablename, s.attname) = (nspname, relname, a.attname) WHERE c.oid = target LIMIT 1)
-                WHEN NOT attnotnull THEN NULL
-                WHEN typcategory = 'A' THEN '{}'
-                WHEN typcategory = 'D' THEN 'now'
-                WHEN typcategory = 'E' THEN (SELECT min(enumlabel::text) FROM pg_enum WHERE enumtypid = t.oid)
-                WHEN typname = 'tsvector' THEN ''
-                WHEN typname = 'uuid' THEN gen_random_uuid()::text
-                ELSE '0' END), ', '))
-        FROM pg_attribute a JOIN pg_type t ON t.oid = atttypid WHERE attrelid = target AND attnum > 0 AND attgenerated = ''
-    ) INTO placeholder;
+    EXECUTE {schema}.reckon_analyze_placeholder(target, family) INTO STRICT placeholder;
     FOR member IN SELECT DISTINCT unnest(family) LOOP
         EXECUTE format('SELECT NOT EXISTS (SELECT FROM %s OFFSET 1)', member) INTO is_alone;
         IF is_alone OR member = target THEN
@@ -94,6 +112,14 @@ DECLARE
     needs_placeholder boolean;
     stale record;
 BEGIN
+    IF (SELECT relkind = 'm' FROM pg_class WHERE oid = target) THEN
+        EXECUTE format('ANALYZE %s', target);
+        RETURN;
+    ELSIF NOT {schema}.reckon_may_analyze(target) THEN
+        PERFORM {schema}.reckon_refuse('the sink may not analyze %s; run ANALYZE as its owner, or give the table to the role of the sink',
+            ARRAY(SELECT name FROM {schema}.reckon_copies() WHERE id = target AND is_outdated));
+        RETURN;
+    END IF;
     -- A running `ANALYZE` may have sampled the erased rows.
     EXECUTE format('LOCK ONLY %s IN SHARE UPDATE EXCLUSIVE MODE', target);
     relations := target::oid || ARRAY(SELECT indexrelid FROM pg_index WHERE indrelid = target);
@@ -116,6 +142,8 @@ BEGIN
     END LOOP;
     EXECUTE format('ANALYZE %s', target);
     -- The placeholder can wait for readers, so a table gets it only if values may be left.
+    -- An empty partitioned table loses its own values by the placeholder of a partition.
+    relations := relations || ARRAY(SELECT oid FROM pg_partition_ancestors(target) JOIN pg_class ON oid = relid WHERE reltuples = 0);
     SELECT reltuples = 0 AND relkind = 'r' AND (EXISTS (
         SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_stats ON (schemaname, tablename) = (nspname, relname)
         WHERE c.oid = ANY(relations) AND num_nonnulls(most_common_vals, histogram_bounds, most_common_elems) > 0

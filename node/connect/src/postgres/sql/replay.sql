@@ -1,12 +1,7 @@
 -- Fills the schema of a rebuild. These functions exist only while it runs.
 
--- The messages of this code quote no data of events, so the sink shows them.
-CREATE FUNCTION {work}.reckon_refuse(message text, names text[]) RETURNS void LANGUAGE plpgsql AS $$
-BEGIN
-    IF names <> '{}' THEN
-        RAISE SQLSTATE 'RK003' USING MESSAGE = format(message, array_to_string(names, ', '));
-    END IF;
-END $$;
+-- The kinds of changes that were repeated after the refresh of the materialized views.
+CREATE TABLE {work}.reckon_late (is_erasure boolean PRIMARY KEY);
 
 -- The objects that the switch removes, and those that take their names.
 CREATE FUNCTION {work}.reckon_replaced() RETURNS TABLE (classid oid, objid oid, successor oid) LANGUAGE sql AS $$
@@ -31,7 +26,7 @@ WHERE relkind IN ('r', 'p', 'v', 'm', 'f') AND relnamespace::regnamespace::text 
 
 -- The locks of the transaction show what the user's SQL has touched. A write elsewhere would happen a second time.
 CREATE FUNCTION {work}.reckon_check_isolation(modes text[]) RETURNS void LANGUAGE sql AS $$
-    SELECT {work}.reckon_refuse(
+    SELECT {schema}.reckon_refuse(
         'the setup or its triggers use %s outside the rebuild; create in the setup what it changes, and name it without a schema',
         ARRAY(SELECT DISTINCT name FROM pg_locks JOIN {work}.reckon_relations ON id = relation
               WHERE pid = pg_backend_pid() AND (mode IN ('RowExclusiveLock', 'AccessExclusiveLock')
@@ -54,10 +49,10 @@ BEGIN
     SET CONSTRAINTS ALL IMMEDIATE;
     UPDATE {work}.reckon_relations SET is_replaced = true WHERE id IN (SELECT objid FROM {work}.reckon_replaced());
     PERFORM {work}.reckon_check_isolation('{ShareLock,ShareRowExclusiveLock,ShareUpdateExclusiveLock}');
-    PERFORM {work}.reckon_refuse('the setup changes the function %s outside the rebuild; name it without a schema', ARRAY(
+    PERFORM {schema}.reckon_refuse('the setup changes the function %s outside the rebuild; name it without a schema', ARRAY(
         SELECT name FROM {work}.reckon_functions LEFT JOIN pg_proc ON oid = id
         WHERE md5(prosrc) IS DISTINCT FROM digest AND name !~ '^(pg_temp|reckon_next|reckon_work)_'));
-    PERFORM {work}.reckon_refuse('the extension %s cannot be moved; add SCHEMA public to its statement',
+    PERFORM {schema}.reckon_refuse('the extension %s cannot be moved; add SCHEMA public to its statement',
         ARRAY(SELECT extname::text FROM pg_extension WHERE extnamespace = '{next}'::regnamespace));
     CREATE OR REPLACE TRIGGER reckon_note_removal AFTER DELETE ON {schema}.events
         REFERENCING OLD TABLE AS changed EXECUTE FUNCTION {schema}.reckon_note_change();
@@ -113,17 +108,23 @@ BEGIN
         END IF;
         EXECUTE 'SELECT count(*) = 0 FROM {next}.events WHERE position = ANY($1) AND ($2 OR {is_readable})'
             INTO is_whole USING change.positions, change.is_removal;
-        PERFORM {work}.reckon_refuse('a trigger or rule skips %s', '{a removal or erasure}') WHERE NOT is_whole;
+        PERFORM {schema}.reckon_refuse('a trigger or rule skips %s', '{a removal or erasure}') WHERE NOT is_whole;
         DELETE FROM {schema}.reckon_pending WHERE turn = change.turn;
+        INSERT INTO {work}.reckon_late VALUES (NOT change.is_removal) ON CONFLICT DO NOTHING;
         changes := changes + 1;
     END LOOP;
+    IF changes > 0 THEN
+        SET CONSTRAINTS ALL IMMEDIATE;
+        SET CONSTRAINTS ALL DEFERRED;
+        PERFORM {schema}.reckon_refuse_hidden(used, written) FROM {schema}.reckon_used();
+    END IF;
     IF changes < size THEN
         -- The events of an append have one time, and stay in one transaction.
         SELECT position, epoch_us INTO last FROM {schema}.events WHERE position > copied ORDER BY position OFFSET size - 1 LIMIT 1;
         bound := least(newest, (SELECT position - 1 FROM {schema}.events
             WHERE position > last.position AND epoch_us <> last.epoch_us ORDER BY position LIMIT 1));
         -- Unlike this insert, the `COPY` of the writer ignores rules.
-        PERFORM {work}.reckon_refuse('the rule %s does not apply to the inserts of the sink; use a trigger',
+        PERFORM {schema}.reckon_refuse('the rule %s does not apply to the inserts of the sink; use a trigger',
             ARRAY(SELECT rulename::text FROM pg_rewrite WHERE ev_class = '{next}.events'::regclass AND ev_type = '3'));
         WITH source AS (
             SELECT {replayed_columns} FROM {schema}.events e, LATERAL (
@@ -134,7 +135,7 @@ BEGIN
     END IF;
     SET CONSTRAINTS ALL IMMEDIATE;
     SET CONSTRAINTS ALL DEFERRED;
-    PERFORM {work}.reckon_refuse('a trigger skips or deletes %s', '{an inserted row}')
+    PERFORM {schema}.reckon_refuse('a trigger skips or deletes %s', '{an inserted row}')
     WHERE changes < size AND (NOT is_whole OR copied > (SELECT coalesce(max(position), -1) FROM {next}.events));
     PERFORM {work}.reckon_check_isolation('{}');
     RETURN changes < size AND bound IS NOT DISTINCT FROM newest;
@@ -146,6 +147,7 @@ DECLARE
     relation record;
 BEGIN
     PERFORM {work}.reckon_enter();
+    DELETE FROM {work}.reckon_late;
     FOR relation IN
         SELECT oid::regclass AS name, relkind FROM pg_class
         WHERE relnamespace = '{next}'::regnamespace AND relkind IN ('r', 'p', 'm') ORDER BY oid
@@ -155,7 +157,7 @@ BEGIN
         END IF;
         EXECUTE format('ANALYZE %s', relation.name);
     END LOOP;
-    PERFORM {work}.reckon_refuse('the new table events differs from the old one at position %s; triggers must not change its rows', ARRAY(
+    PERFORM {schema}.reckon_refuse('the new table events differs from the old one at position %s; triggers must not change its rows', ARRAY(
         SELECT position::text FROM {schema}.events old FULL JOIN {next}.events new USING (position)
         WHERE position <= (SELECT max(position) FROM {next}.events)
           AND ((old.stream, old.version, old.key_id) IS DISTINCT FROM (new.stream, new.version, new.key_id)

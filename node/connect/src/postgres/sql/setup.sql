@@ -1,28 +1,39 @@
 -- Runs a setup, and lists what it has created.
 
 -- The objects of a schema, and the parts of its tables. A `name` is the same in the schema of a rebuild, and after a
--- restore. `parent` is the table of a part.
+-- restore. `parent` is the table of a part. A partition is also a part of its table, and so is what it does not inherit.
 CREATE FUNCTION {schema}.reckon_objects(namespace regnamespace)
-RETURNS TABLE (classid oid, objid oid, parent oid, created_by xid, name text) LANGUAGE sql SET jit = off AS $$
+RETURNS TABLE (classid oid, objid oid, parent oid, in_partition boolean, created_by xid, name text)
+LANGUAGE sql SET jit = off AS $$
     WITH whole AS (
         SELECT d.classid, d.objid, d.xmin FROM pg_depend d
         WHERE refclassid = 'pg_namespace'::regclass AND refobjid = namespace AND deptype = 'n'
           AND d.classid <> 'pg_extension'::regclass
           AND NOT EXISTS (SELECT FROM pg_depend e WHERE (e.classid, e.objid, e.deptype) = (d.classid, d.objid, 'e'))
     ), tables AS (
-        SELECT c.oid, relkind, relrowsecurity, relreplident, reloptions FROM whole JOIN pg_class c ON c.oid = objid
-        WHERE classid = 'pg_class'::regclass AND NOT relispartition
-    ), listed (classid, objid, objsubid, parent, created_by, prefix) AS (
+        SELECT c.oid, objid AS root, relispartition, relkind, relrowsecurity, relreplident, reloptions FROM whole JOIN pg_class c
+          ON objid = CASE WHEN relispartition THEN pg_partition_root(c.oid)::oid ELSE c.oid END
+        WHERE classid = 'pg_class'::regclass
+    ), listed (classid, objid, objsubid, holder, created_by, prefix) AS (
         SELECT classid, objid, 0, NULL::oid, xmin, '' FROM whole
         UNION
         SELECT classid, objid, 0, t.oid, d.xmin, '' FROM tables t JOIN pg_depend d ON refobjid = t.oid
         WHERE refclassid = 'pg_class'::regclass AND deptype = 'a'
           AND NOT EXISTS (SELECT FROM pg_class WHERE (tableoid, oid) = (classid, objid) AND relkind NOT IN ('i', 'I'))
-          AND NOT EXISTS (SELECT FROM pg_constraint WHERE (tableoid, oid) = (classid, objid) AND contype = 'n')
+          AND NOT EXISTS (SELECT FROM pg_constraint WHERE (tableoid, oid) = (classid, objid)
+                            AND (contype = 'n' OR conparentid <> 0 OR relispartition AND coninhcount > 0))
+          AND NOT EXISTS (SELECT FROM pg_depend p WHERE (p.classid, p.objid, p.deptype) = (d.classid, d.objid, 'P'))
+          AND NOT (relispartition AND classid = 'pg_attrdef'::regclass AND EXISTS (
+              SELECT FROM pg_attrdef own, pg_attrdef inherited WHERE own.oid = objid AND inherited.adrelid = root
+                AND pg_get_expr(own.adbin, own.adrelid) = pg_get_expr(inherited.adbin, inherited.adrelid)))
         UNION
         SELECT 'pg_class'::regclass::oid, t.oid, attnum, t.oid, a.xmin, prefix FROM tables t JOIN pg_attribute a ON attrelid = t.oid,
             unnest(ARRAY['', CASE WHEN attnotnull THEN 'NOT NULL of ' ELSE '' END]) AS prefix
-        WHERE relkind IN ('r', 'p') AND attnum > 0 AND NOT attisdropped
+        WHERE relkind IN ('r', 'p') AND attnum > 0 AND NOT attisdropped AND NOT (relispartition AND (prefix = '' OR (
+            SELECT r.attnotnull FROM pg_attribute r WHERE r.attrelid = root AND r.attname = a.attname)))
+        UNION
+        SELECT 'pg_class'::regclass::oid, oid, 0, oid, i.xmin, 'partition ' FROM tables JOIN pg_inherits i ON inhrelid = oid
+        WHERE relispartition
         UNION
         SELECT 'pg_class'::regclass::oid, oid, 0, oid, NULL, 'row security of ' FROM tables WHERE relrowsecurity
         UNION
@@ -30,10 +41,11 @@ RETURNS TABLE (classid oid, objid oid, parent oid, created_by xid, name text) LA
         UNION
         SELECT 'pg_class'::regclass::oid, oid, 0, oid, NULL, setting || ' of ' FROM tables, unnest(reloptions) AS setting
     )
-    SELECT classid, objid, parent, created_by, prefix || type || ' ' || unqualified
-    FROM listed, pg_identify_object(classid, objid, objsubid),
+    SELECT classid, objid, root, relispartition, created_by, prefix || type || ' ' || unqualified
+    FROM listed LEFT JOIN tables ON oid = holder, pg_identify_object(classid, objid, objsubid),
          regexp_replace(identity, '(?<![\w."])"?({name}|{next})"?\.', '', 'g') AS unqualified
-    WHERE unqualified !~ '\m(reckon_(state|pending|objects|run_setup|delete|suspend|analyze|note)|wait_for_append\()'
+    WHERE unqualified !~ ('\m(wait_for_append\(|reckon_(state|pending|changed|objects|run_setup|delete|suspend|analyze|note'
+        '|refuse|name|used|hidden|may_analyze|version|copies|verify))')
 $$;
 
 -- `EXECUTE` refuses a `COMMIT`, which would leave the tables with half of their triggers after an error.

@@ -2,9 +2,14 @@
 
 CREATE TABLE {schema}.reckon_state (
     id boolean PRIMARY KEY DEFAULT true CHECK (id),
-    -- The time of the newest event that the checkpoint has seen, and when the sink has continued in a restored store.
+    -- The time of the newest event that the checkpoint has seen.
     epoch_us bigint NOT NULL DEFAULT 0,
-    restored_us bigint NOT NULL DEFAULT 0,
+    -- When the sink began to follow the current history of the store, which may have lost earlier appends.
+    followed_since_us bigint,
+    -- The time of the last command of the store by then. It can precede a restore, but each later time follows it.
+    last_command_us bigint,
+    -- A dump was loaded into tables that a sink had filled.
+    is_loaded_twice boolean NOT NULL DEFAULT false,
     keeps_removed boolean NOT NULL DEFAULT false,
     -- The state of the erasures at the last refresh of the statistics.
     analyzed text NOT NULL DEFAULT '',
@@ -21,6 +26,14 @@ CREATE TABLE {schema}.reckon_state (
     switched_at timestamptz
 );
 INSERT INTO {schema}.reckon_state DEFAULT VALUES;
+
+-- The tables that removals and erasures have written to, and the materialized views that read them.
+CREATE TABLE {schema}.reckon_changed (
+    name text PRIMARY KEY,
+    -- If only a user can refresh it: the results of `reckon_version` with the old rows, and whether an erasure has followed.
+    versions text[] NOT NULL,
+    is_erased boolean NOT NULL
+);
 
 -- The removals and erasures that a running rebuild has yet to repeat.
 CREATE TABLE {schema}.reckon_pending (
@@ -43,4 +56,11 @@ BEGIN
     END IF;
     INSERT INTO {schema}.reckon_pending (is_removal, positions) SELECT TG_OP = 'DELETE', noted WHERE noted <> '{}';
     RETURN NULL;
+END $$;
+
+-- `psql` continues a dump after errors, and adds its rows to the existing ones. An error here would leave no record.
+CREATE FUNCTION {schema}.reckon_note_load() RETURNS trigger LANGUAGE plpgsql AS $$
+BEGIN
+    UPDATE {schema}.reckon_state SET is_loaded_twice = true WHERE EXISTS (TABLE {schema}.checkpoint);
+    RETURN CASE WHEN NOT FOUND THEN NEW END;
 END $$;

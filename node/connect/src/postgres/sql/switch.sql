@@ -93,7 +93,7 @@ BEGIN
         PERFORM {work}.reckon_copy_rights('pg_class'::regclass, view.id, view.name::regclass);
     END;
 EXCEPTION WHEN syntax_error_or_access_rule_violation THEN
-    PERFORM {work}.reckon_refuse('%s', ARRAY[format('the view %s cannot read the new tables: %s', view.name, SQLERRM)]);
+    PERFORM {schema}.reckon_refuse('%s', ARRAY[format('the view %s cannot read the new tables: %s', view.name, SQLERRM)]);
 END $$;
 
 -- Queries wait from here on. All locks together have less time than `deadlock_timeout`, so no query is cancelled.
@@ -114,14 +114,16 @@ END $$;
 
 -- Refuses to lose what a user has added, or what the new setup still needs.
 CREATE FUNCTION {work}.reckon_check_losses(pairs {work}.reckon_pair[]) RETURNS void LANGUAGE sql AS $$
-    SELECT {work}.reckon_refuse('the new tables lack %s, which no recorded setup has created; add each to the setup, or drop it', ARRAY(
+    SELECT {schema}.reckon_refuse('the new tables lack %s, which no recorded setup has created; add each to the setup, or drop it', ARRAY(
         SELECT name FROM {schema}.reckon_objects('{schema}'), {schema}.reckon_state
         WHERE parent IN (SELECT objid FROM unnest(pairs) WHERE successor IS NOT NULL)
           AND (name = ANY(setup_objects)) IS NOT TRUE
+          -- Triggers can create partitions, so those are compared only after the replay.
+          AND (NOT in_partition OR rebuild_readers IS NOT NULL)
         EXCEPT SELECT name FROM {schema}.reckon_objects('{next}') ORDER BY 1));
-    SELECT {work}.reckon_refuse('row security applies to the sink on %s; remove FORCE', ARRAY(
+    SELECT {schema}.reckon_refuse('row security applies to the sink on %s; remove FORCE', ARRAY(
         SELECT name FROM unnest('{events,checkpoint,erased_keys}'::text[]) AS name WHERE row_security_active('{next}.' || name)));
-    SELECT {work}.reckon_refuse('the setup calls the function %s, which only the old setup creates', ARRAY(
+    SELECT {schema}.reckon_refuse('the setup calls the function %s, which only the old setup creates', ARRAY(
         SELECT old.proname::text FROM unnest(pairs) JOIN pg_proc old ON (old.tableoid, old.oid) = (classid, objid), pg_proc new
         WHERE new.pronamespace = '{next}'::regnamespace
           AND old.proname::text IN (SELECT (regexp_matches(lower(new.prosrc), '(\w+)\(', 'g'))[1])
@@ -137,7 +139,7 @@ CREATE FUNCTION {work}.reckon_abandoned(pairs {work}.reckon_pair[]) RETURNS SETO
         WHERE lower(relname) = lower(written[2]) AND coalesce(lower(nspname) = lower(written[1]), nspname IN ('{name}', 'public'))
         ORDER BY nspname = 'public' LIMIT 1) AS c
     WHERE p.oid IN (SELECT objid FROM unnest(pairs) UNION SELECT tgfoid FROM unnest(pairs) JOIN pg_trigger ON tgrelid = objid)
-      AND proname <> 'reckon_note_change' AND c.oid NOT IN (SELECT objid FROM unnest(pairs))
+      AND NOT proname ^@ 'reckon_note_' AND c.oid NOT IN (SELECT objid FROM unnest(pairs))
 $$;
 
 -- With this `search_path`, the catalog prints all names with their schema.
@@ -159,6 +161,7 @@ BEGIN
     UPDATE {schema}.reckon_state SET setup_objects = ARRAY(SELECT name FROM {schema}.reckon_objects('{next}')),
         abandoned_tables = ARRAY(
             SELECT unnest(abandoned_tables) UNION SELECT {work}.reckon_abandoned(pairs)
+            UNION SELECT name FROM {schema}.reckon_copies() WHERE NOT is_view
             EXCEPT SELECT objid::regclass::text FROM unnest(pairs));
     PERFORM {work}.reckon_copy_rights(new.classid, old.objid, new.objid)
     FROM unnest(created) new LEFT JOIN unnest(pairs) old ON (old.classid, old.successor) = (new.classid, new.objid);
@@ -179,11 +182,14 @@ BEGIN
         PERFORM {work}.reckon_redefine(view) WHERE EXISTS (
             SELECT FROM {work}.reckon_dependents() JOIN pg_rewrite w ON (w.tableoid, w.oid) = (classid, objid) WHERE ev_class = view.id);
     END LOOP;
-    PERFORM {work}.reckon_refuse('%s would be dropped with the old tables; move each into the setup, or drop it', ARRAY(
+    PERFORM {schema}.reckon_refuse('%s would be dropped with the old tables; move each into the setup, or drop it', ARRAY(
         SELECT replace(pg_describe_object(classid, objid, objsubid), '{work}', '{name}') FROM {work}.reckon_dependents()));
     DROP SCHEMA {next};
+    DELETE FROM {schema}.reckon_changed;
+    INSERT INTO {schema}.reckon_changed SELECT {schema}.reckon_name(c.oid), ARRAY[{schema}.reckon_version(c.oid)], bool_or(is_erasure)
+    FROM unnest(created) JOIN pg_class c ON (c.tableoid, c.oid) = (classid, objid), {work}.reckon_late WHERE relkind = 'm' GROUP BY c.oid;
 EXCEPTION WHEN syntax_error_or_access_rule_violation OR dependent_objects_still_exist OR feature_not_supported THEN
-    PERFORM {work}.reckon_refuse('the new objects cannot replace the old ones: %s', ARRAY[SQLERRM]);
+    PERFORM {schema}.reckon_refuse('the new objects cannot replace the old ones: %s', ARRAY[SQLERRM]);
 END $$;
 
 -- The caller has the lock of the schema.
@@ -198,9 +204,9 @@ BEGIN
     -- The replay has cleared all their rows, so no failure remains.
     INSERT INTO {next}.erased_keys SELECT key_id FROM {schema}.erased_keys;
     UPDATE {next}.checkpoint new SET (next_position, caught_up, changes, erasures, table_id) =
-        (SELECT next_position, caught_up, changes, erasures, new.tableoid FROM {schema}.checkpoint);
+        (SELECT next_position, caught_up, changes, erasures, pg_relation_filenode(new.tableoid) FROM {schema}.checkpoint);
     SET CONSTRAINTS ALL IMMEDIATE;
-    PERFORM {work}.reckon_refuse('a trigger or rule skips the changes of %s', '{checkpoint or erased_keys}')
+    PERFORM {schema}.reckon_refuse('a trigger or rule skips the changes of %s', '{checkpoint or erased_keys}')
     WHERE (SELECT changes FROM {next}.checkpoint) IS DISTINCT FROM (SELECT changes FROM {schema}.checkpoint)
        OR (SELECT count(*) FROM {next}.erased_keys) <> (SELECT count(*) FROM {schema}.erased_keys);
     PERFORM {work}.reckon_exchange();

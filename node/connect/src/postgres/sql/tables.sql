@@ -38,7 +38,7 @@ CREATE TABLE {schema}.checkpoint (
     changes text NOT NULL DEFAULT '',
     erasures text NOT NULL DEFAULT '',
     setup_digest text NOT NULL,
-    -- The id of this table at the last write. A table that was restored from a dump has another one.
+    -- The file of this table at the last write. A table that was restored from a dump has another one.
     table_id oid,
     -- A restore drops foreign keys first, and creates them after all rows and triggers.
     CONSTRAINT schema_is_complete FOREIGN KEY (id) REFERENCES {schema}.checkpoint

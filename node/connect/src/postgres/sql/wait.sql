@@ -14,7 +14,7 @@ BEGIN
         BEGIN
             PERFORM set_config('lock_timeout',
                 least(greatest(1, 1000 * extract(epoch FROM started + timeout - clock_timestamp())), 2e9)::int::text, true);
-            SELECT c.next_position, s.epoch_us AS newest_us, s.restored_us,
+            SELECT c.next_position, s.epoch_us AS newest_us, s.followed_since_us,
                    (SELECT e.epoch_us FROM {schema}.events e WHERE position <= last_position ORDER BY position DESC LIMIT 1) AS before_us,
                    (SELECT e.epoch_us FROM {schema}.events e WHERE position >= last_position ORDER BY position LIMIT 1) AS after_us
             INTO seen FROM {schema}.checkpoint c, {schema}.reckon_state s LIMIT 1;
@@ -28,11 +28,11 @@ BEGIN
             RAISE 'HistoryChanged: the table has another history than the append at position % with epoch_us %',
                 last_position, epoch_us USING ERRCODE = 'RK002';
         ELSIF seen.next_position > last_position THEN
-            IF seen.before_us = epoch_us OR epoch_us BETWEEN seen.restored_us AND seen.newest_us THEN
+            IF epoch_us IN (seen.before_us, seen.newest_us) OR epoch_us BETWEEN seen.followed_since_us AND seen.newest_us THEN
                 RETURN;
-            ELSIF epoch_us < seen.restored_us THEN
-                RAISE 'HistoryChanged: the store was restored after the append at position %, and the table has no row of it',
-                    last_position USING ERRCODE = 'RK002';
+            ELSIF epoch_us < seen.followed_since_us THEN
+                RAISE 'the append at position % cannot be verified: the table has no row of it, and it precedes the first fill or a restore of the store',
+                    last_position USING ERRCODE = 'RK003';
             END IF;
         END IF;
         IF current_setting('transaction_isolation') IN ('repeatable read', 'serializable') THEN

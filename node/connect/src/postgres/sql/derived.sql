@@ -1,0 +1,119 @@
+-- Finds the tables and views with derived data that a removal or erasure concerns.
+
+-- The message of this code quotes no data of events, so the sink shows it.
+CREATE FUNCTION {schema}.reckon_refuse(message text, names text[]) RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    IF names <> '{}' THEN
+        RAISE SQLSTATE '{refusal}' USING MESSAGE = format(message, array_to_string(names, ', '));
+    END IF;
+END $$;
+
+CREATE FUNCTION {schema}.reckon_name(relation oid) RETURNS text STABLE LANGUAGE sql AS $$
+    SELECT format('%s.%I', relnamespace::regnamespace, relname) FROM pg_class WHERE oid = relation
+$$;
+
+-- The tables that this transaction has used. Its locks also show dynamic SQL, and statements that have found no row.
+CREATE FUNCTION {schema}.reckon_used(OUT used oid[], OUT written oid[]) LANGUAGE plpgsql AS $$
+BEGIN
+    SELECT array_agg(DISTINCT c.oid), array_agg(DISTINCT c.oid) FILTER (WHERE mode NOT IN ('AccessShareLock', 'RowShareLock'))
+    INTO used, written FROM pg_locks JOIN pg_class c ON c.oid = relation
+    WHERE pid = pg_backend_pid() AND mode <> 'ShareUpdateExclusiveLock' AND relkind IN ('r', 'p', 'm') AND relpersistence <> 't'
+      AND relnamespace <> 'pg_catalog'::regnamespace
+      AND NOT (relnamespace = '{schema}'::regnamespace AND relname ~ '^(checkpoint|erased_keys|reckon_.*)$');
+END $$;
+
+-- The tables among `used` whose policies can hide rows from the triggers and rules of the tables `written`.
+CREATE FUNCTION {schema}.reckon_hidden(used oid[], written oid[], with_inserts boolean) RETURNS text[] LANGUAGE plpgsql AS $$
+BEGIN
+    RETURN ARRAY(
+        WITH actors (id) AS (
+            -- 8 is the bit of `DELETE`, and 16 that of `UPDATE`.
+            SELECT CASE WHEN prosecdef THEN proowner ELSE quote_ident(current_user)::regrole::oid END
+            FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid
+            WHERE tgrelid = ANY(written) AND NOT tgisinternal AND NOT tgname ^@ 'reckon_' AND (with_inserts OR tgtype & (8 | 16) <> 0)
+            UNION SELECT relowner FROM pg_class WHERE oid = ANY(written) AND relhasrules)
+        SELECT DISTINCT {schema}.reckon_name(t.oid) FROM pg_class t, actors JOIN pg_roles r ON r.oid = actors.id,
+        LATERAL (VALUES ('r', has_any_column_privilege(r.oid, t.oid, 'SELECT')),
+                        ('w', t.oid = ANY(written) AND has_any_column_privilege(r.oid, t.oid, 'UPDATE')),
+                        ('d', t.oid = ANY(written) AND has_table_privilege(r.oid, t.oid, 'DELETE'))) AS c (command, is_possible)
+        WHERE t.oid = ANY(used) AND relrowsecurity AND is_possible AND NOT rolsuper AND NOT rolbypassrls
+          AND (relforcerowsecurity OR NOT pg_has_role(r.oid, relowner, 'USAGE'))
+          -- A statement on a partitioned table ignores the policies of the partitions.
+          AND NOT (relispartition AND pg_partition_root(t.oid)::oid = ANY(CASE WHEN t.oid = ANY(written) THEN written ELSE used END))
+          AND (SELECT bool_or(polpermissive AND is_open) AND bool_and(polpermissive OR is_open)
+               FROM pg_policy, LATERAL (SELECT pg_get_expr(polqual, polrelid) = 'true' AS is_open) AS condition
+               WHERE polrelid = t.oid AND polcmd::text IN ('*', command)
+                 AND EXISTS (SELECT FROM unnest(polroles) AS holder WHERE holder = 0 OR pg_has_role(r.oid, holder, 'USAGE'))) IS NOT TRUE
+        ORDER BY 1);
+END $$;
+
+CREATE FUNCTION {schema}.reckon_refuse_hidden(used oid[], written oid[]) RETURNS void LANGUAGE sql AS $$
+    SELECT {schema}.reckon_refuse('row security of %s can hide rows from the triggers; add a policy USING (true) for their role',
+        {schema}.reckon_hidden(used, written, false))
+$$;
+
+-- Without the right, `ANALYZE` skips a table and succeeds.
+CREATE FUNCTION {schema}.reckon_may_analyze(relation oid) RETURNS boolean STABLE LANGUAGE sql AS $$
+    SELECT pg_has_role(relowner, 'USAGE') OR has_table_privilege(oid, 'SELECT') AND CASE
+        WHEN pg_has_role('pg_database_owner', 'USAGE') AND has_table_privilege(oid, 'UPDATE, DELETE') THEN true
+        WHEN current_setting('server_version_num')::int >= 170000 THEN has_table_privilege(oid, 'MAINTAIN')
+        ELSE false END
+    FROM pg_class WHERE oid = relation
+$$;
+
+-- Changes with each `REFRESH` of a materialized view, and with each `ANALYZE` of a table. Null: it has had none.
+CREATE FUNCTION {schema}.reckon_version(relation oid) RETURNS text STABLE LANGUAGE sql AS $$
+    SELECT CASE WHEN relkind = 'm' THEN CASE WHEN relispopulated THEN xmin::text END
+                WHEN reltuples >= 0 THEN concat(extract(epoch FROM
+                    greatest(pg_stat_get_last_analyze_time(oid), pg_stat_get_last_autoanalyze_time(oid)))) END
+    FROM pg_class WHERE oid = relation
+$$;
+
+-- The relations of `reckon_changed`. Unlike `to_regclass`, the join needs no right on their schemas.
+-- `ANALYZE` keeps the old values of an empty materialized view, which can get no placeholder.
+CREATE FUNCTION {schema}.reckon_copies()
+RETURNS TABLE (id oid, name text, is_view boolean, is_outdated boolean, keeps_samples boolean)
+STABLE LANGUAGE plpgsql ROWS 10 SET jit = off AS $$
+#variable_conflict use_column
+BEGIN
+    RETURN QUERY SELECT c.oid, name, relkind = 'm', is_erased AND {schema}.reckon_version(c.oid) = ANY(versions),
+        is_erased AND reltuples = 0 AND EXISTS (
+            SELECT FROM pg_stats WHERE schemaname = (parse_ident(name))[1]::name AND tablename = relname
+              AND num_nonnulls(most_common_vals, histogram_bounds, most_common_elems) > 0)
+    FROM {schema}.reckon_changed JOIN pg_class c
+      ON relname = (parse_ident(name))[2]::name AND relnamespace = to_regnamespace(quote_ident((parse_ident(name))[1]));
+END $$;
+
+-- Follows the triggers of a removal or erasure, in their transaction. Fails if they may have missed rows.
+CREATE FUNCTION {schema}.reckon_verify(is_erasure boolean) RETURNS void LANGUAGE plpgsql SET jit = off AS $$
+DECLARE
+    has_counts boolean := current_setting('track_counts');
+    tables record;
+BEGIN
+    IF NOT is_erasure AND has_counts AND pg_stat_get_xact_tuples_deleted('{schema}.events'::regclass) = 0 THEN
+        RETURN;
+    END IF;
+    tables := {schema}.reckon_used();
+    PERFORM {schema}.reckon_refuse_hidden(tables.used, tables.written);
+    WITH RECURSIVE reached (id) AS (
+        SELECT unnest(id || ARRAY(SELECT relid::oid FROM pg_partition_ancestors(id))) FROM unnest(tables.written) AS id
+        UNION
+        SELECT ev_class FROM reached JOIN pg_depend ON refclassid = 'pg_class'::regclass AND refobjid = id
+        JOIN pg_rewrite w ON classid = 'pg_rewrite'::regclass AND w.oid = objid WHERE ev_type = '1'
+    ), changed AS (
+        SELECT {schema}.reckon_name(id) AS name, array_remove(CASE
+            -- A trigger has refreshed it.
+            WHEN relkind = 'm' AND id = ANY(tables.written) THEN '{}'
+            -- A running refresh still reads the old rows.
+            WHEN relkind = 'm' THEN ARRAY[{schema}.reckon_version(id), c.xmax::text]
+            WHEN {schema}.reckon_may_analyze(id) THEN '{}'
+            WHEN has_counts AND pg_stat_get_xact_tuples_updated(id) + pg_stat_get_xact_tuples_deleted(id) = 0 THEN '{}'
+            ELSE ARRAY[{schema}.reckon_version(id)] END, NULL) AS versions
+        FROM reached JOIN pg_class c ON c.oid = id WHERE relkind <> 'v')
+    INSERT INTO {schema}.reckon_changed AS known SELECT name, versions, is_erasure FROM changed
+    -- A conflict would lock the row, and an erasure would wait for a slow writer.
+    WHERE NOT EXISTS (SELECT FROM {schema}.reckon_changed k WHERE k.name = changed.name AND k.versions @> changed.versions
+                        AND (k.is_erased OR NOT is_erasure OR changed.versions = '{}'))
+    ON CONFLICT (name) DO UPDATE SET versions = excluded.versions,
+        is_erased = is_erasure OR known.is_erased AND (excluded.versions[1] = ANY(known.versions)) IS TRUE;
+END $$;
