@@ -18,6 +18,7 @@ pub enum Notice {
     UpcastFailed,
     JsonRepaired,
     JsonRefused,
+    SharedSubscription,
 }
 
 #[derive(Debug, Clone)]

@@ -11,6 +11,7 @@ use reckon_program::process::consumer_name;
 
 use crate::backlog::Checkpoint;
 use crate::limits::{REPORT_INTERVAL, REPORTED_PROBLEMS_MAX};
+use crate::notices::{Notice, Notices};
 use crate::problem::{Cause, Problem};
 
 /// The parts of a sink that can have a problem. The first problem is the reason of the report.
@@ -39,10 +40,11 @@ pub struct Status {
     problems: RefCell<BTreeMap<Part, Problem>>,
     delivered: IntCounter,
     problem_gauges: IntGaugeVec,
+    notices: Notices,
 }
 
 impl Status {
-    pub fn new(registry: &Registry) -> prometheus::Result<Self> {
+    pub fn new(registry: &Registry, notices: Notices) -> prometheus::Result<Self> {
         let delivered =
             IntCounter::new("reckon_sink_delivered_total", "Events that the sink accepted.")?;
         let problems =
@@ -56,6 +58,7 @@ impl Status {
             problems: RefCell::default(),
             delivered,
             problem_gauges,
+            notices,
         })
     }
 
@@ -143,7 +146,7 @@ impl Status {
         let Checkpoint { text: checkpoint, caught_up, .. } = saved.unwrap_or_default();
         let (subscription, reader) = (Some(subscription.into()), consumer_name());
         let erasure_checkpoint = Some(self.erased.borrow().clone());
-        store
+        let answer = store
             .report_reader(v1::ReportReaderRequest {
                 subscription,
                 reader,
@@ -152,7 +155,13 @@ impl Status {
                 problem,
                 erasure_checkpoint,
             })
-            .await
-            .map(drop)
+            .await?;
+        if answer.shared {
+            self.notices.give(
+                Notice::SharedSubscription,
+                "another copy reads this subscription, so one can miss removed events or erasures; give each its own subscription",
+            );
+        }
+        Ok(())
     }
 }

@@ -127,8 +127,9 @@ pub async fn run(
         Target::load(options)?;
     }
     let registry = Registry::new();
-    let status = Status::new(&registry).expect("the names of the metrics are valid and unique");
     let notices = Notices::new(&registry).expect("the name of the metric is valid and unique");
+    let status = Status::new(&registry, notices.clone())
+        .expect("the names of the metrics are valid and unique");
     let probe = process.probe_listen.map(|address| {
         Probe::start(address, registry).map_err(|error| {
             Cause::InvalidSetting.with(format!("--probe-listen {address}: {error}"))
