@@ -31,7 +31,7 @@ type LoadSnapshotOptions struct {
 }
 
 // SaveSnapshot saves the state that includes the events up to a version. It is encoded like [NewEvent.Data].
-// If the JSON does not restore the state, it warns, and [Decide] ignores the snapshot.
+// If the JSON does not restore the state, it warns and deletes no other snapshot, and [Decide] ignores this one.
 func (c *Client) SaveSnapshot(
 	ctx context.Context, stream string, version uint64, state any, options *SaveSnapshotOptions,
 ) error {
@@ -39,20 +39,22 @@ func (c *Client) SaveSnapshot(
 	if err != nil {
 		return err
 	}
+	settings := orDefault(options)
 	record := snapshotRecord{Revisions: c.recent.find(stream, version)}
 	if change != "" {
 		// An erasure leaves the metadata, and the name of a lost field would show that it had a value.
 		record.Change = "its JSON does not restore the saved state"
 		record.Type = c.nameLostType(state)
-		decided := c.recent.states.get(stateKey{stream, max(orDefault(options).SchemaVersion, 1)})
+		decided := c.recent.states.get(stateKey{stream, max(settings.SchemaVersion, 1)})
 		if !isUntyped(record.Type) || decided != nil && record.check(decided, false) != nil {
 			warnThrottled("a snapshot cannot replace its events, so keep them", slog.String("stream", stream), "error", change)
+			settings.Keep = 0
 		}
 	} else if state != nil && request.ContentType == "" {
 		record.Checked = nameChecked(reflect.TypeOf(state))
 	}
 	request.Metadata = record.encode()
-	return c.sendSnapshot(ctx, stream, version, request, orDefault(options))
+	return c.sendSnapshot(ctx, stream, version, request, settings)
 }
 
 // LoadSnapshot returns the snapshot with the highest version, or [ErrSnapshotNotFound].

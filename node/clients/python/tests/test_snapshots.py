@@ -18,7 +18,7 @@ from reckon._core.salt import decrypt_with
 from reckon._core.snapshot_record import SnapshotRecord
 from reckon._core.snapshots import encode_snapshot
 from reckon._core.states import describe_state, digest_state, find_change
-from reckon.v1.snapshots_pb2 import LoadSnapshotResponse
+from reckon.v1.snapshots_pb2 import LoadSnapshotResponse, SaveSnapshotResponse
 
 NOON = datetime(2020, 1, 1, 12, tzinfo=UTC)
 
@@ -141,3 +141,11 @@ def test_upcast_changed_during_a_fold_repeats_it():
     second.events.upcast_revisions.add(revision="b")
     script = Script(header(1), first, BROKEN, header(1), second, None, header(2), batch(0, 1, 2), None)
     assert count_events(script) == 3
+
+
+@pytest.mark.parametrize(("state", "keep"), [([1], 1), ([NOON], 0)])
+def test_lossy_save_deletes_no_other_snapshot(state, keep):
+    script = Script(LoadSnapshotResponse(), header(0), batch(0), None, SaveSnapshotResponse())
+    count_events(script, from_snapshot=reckon.Snapshot.json)
+    script.store.save_snapshot("s", 0, state, keep=1)
+    assert script.requests[-1].keep == keep

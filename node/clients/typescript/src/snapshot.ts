@@ -49,7 +49,11 @@ export async function saveSnapshot(
   const request = { ...settings, streamId, version: last, ...encodeState(connection, state, revisions) };
   const conversion = recent.conversions.get(`${settings.schemaVersion ?? 1} ${streamId}`);
   const loss = conversion && (await findLoss(new SnapshotRecord(request), state, conversion.restore));
-  if (loss) warnThrottled(`a snapshot of ${streamId} cannot replace its events, so keep them`, loss);
+  if (loss) {
+    warnThrottled(`a snapshot of ${streamId} cannot replace its events, so keep them`, loss);
+    // An older snapshot may be the only record of removed events.
+    delete request.keep;
+  }
   await ask(connection, v1.Snapshots.method.save, request, signal);
 }
 

@@ -109,3 +109,14 @@ test("upcast changed during a fold repeats it", async (t) => {
   });
   assert.deepEqual(state, [2, 2]);
 });
+
+test("lossy save deletes no other snapshot", async (t) => {
+  const { store, requests } = await scripted(t, v1.Snapshots.method.save, [{ answers: [{}] }]);
+  // The node lacks the calls of a decision, but the client remembers its conversion.
+  const decision = { snapshot: { schemaVersion: 1 }, initial: () => [], evolve: () => [], decide: () => [] };
+  await assert.rejects(store.decide("s", decision));
+  await store.saveSnapshot("s", 1, [1], { keep: 1 });
+  await store.saveSnapshot("s", 1, [new Date(0)], { keep: 1 });
+  const kept = requests.map(({ keep }) => keep);
+  assert.deepEqual(kept, [1, undefined]);
+});

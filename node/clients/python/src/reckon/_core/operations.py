@@ -39,9 +39,9 @@ from .encoding import Encoder
 from .errors import invalid
 from .events import Event, Snapshot
 from .filters import Filter, Query, encode_filter
-from .log import log
+from .log import log, warn_throttled
 from .recent import RecentFolds
-from .snapshots import DecisionSnapshots, check_models, encode_snapshot, load_snapshot, warn_if_lossy
+from .snapshots import DecisionSnapshots, check_models, encode_snapshot, find_loss, load_snapshot
 from .subscriptions import SubscriptionOperations
 from .transport import Stop, Transport
 
@@ -214,7 +214,10 @@ class Operations(SubscriptionOperations):
             keep=check_count("keep", keep),
         )
         request.MergeFrom(options)
-        await warn_if_lossy(self._caller, self._recent, request, state)
+        if loss := await find_loss(self._caller, self._recent, request, state):
+            warn_throttled(f"a snapshot of {stream} cannot replace its events, so keep them", loss)
+            # An older snapshot may be the only record of removed events.
+            request.ClearField("keep")
         return await self.call(request, SaveSnapshotResponse)
 
     async def load_snapshot(

@@ -179,22 +179,22 @@ def check_models(caller: Caller, state: object) -> None:
             raise invalid("state", f"has a {type(model).__name__} that differs from its JSON: {change}")
 
 
-async def warn_if_lossy(caller: Caller, recent: RecentFolds, request: SaveSnapshotRequest, state: object) -> None:
+async def find_loss(caller: Caller, recent: RecentFolds, request: SaveSnapshotRequest, state: object) -> str | None:
     """Loads a manual snapshot as the stream's latest decision would, or else by the class of a pydantic model."""
     restore = recent.conversions.get((request.stream_id, request.schema_version))
     if not restore and (validate := getattr(state, "model_validate_json", None)):
         restore = lambda snapshot: validate(snapshot.data)  # noqa: E731
     if not restore or _is_blank(request.data):
-        return
+        return None
     restored = state
     try:
         restored = await _restore(caller, restore, _preview(request))
         cause = SnapshotRecord(request.metadata).compare(restored, request.data, upcast=False)
     except MismatchError as error:
         cause = str(error)
-    if cause:
-        change = find_change(describe_state(state), describe_state(restored))
-        warn_throttled(f"a snapshot of {request.stream_id} cannot replace its events, so keep them", change or cause)
+    if not cause:
+        return None
+    return find_change(describe_state(state), describe_state(restored)) or cause
 
 
 async def load_snapshot(caller: Caller, request: LoadSnapshotRequest) -> Snapshot | None:
