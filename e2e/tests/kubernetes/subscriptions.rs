@@ -290,7 +290,10 @@ pub async fn subscription_in_store_follows_its_resource(fixture: Arc<Fixture>) -
     ensure!(specified.pool_size == 3, "{specified:?}");
     let changed = SubscriptionDefinition { pool_size: 7, hold_key: true, ..specified.clone() };
     client
-        .update_subscription(UpdateSubscriptionRequest { definition: Some(changed.clone()) })
+        .update_subscription(UpdateSubscriptionRequest {
+            definition: Some(changed.clone()),
+            expected_revision: 0,
+        })
         .await?;
     ensure!(definition(&client).await? == changed, "the store did not apply the update");
     wait_until("the operator has restored the specified definition", SOON, || async {

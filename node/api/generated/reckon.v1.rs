@@ -9297,6 +9297,10 @@ pub struct Subscription {
     #[prost(message, repeated, tag = "9")]
     #[serde(skip)]
     pub consumer_statuses: ::prost::alloc::vec::Vec<ConsumerStatus>,
+    /// Starts at 1, and rises with each change of the definition. 0 from nodes before version 0.2.5.
+    #[prost(uint64, tag = "10")]
+    #[serde(skip)]
+    pub revision: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ConsumerStatus {
@@ -9376,6 +9380,10 @@ pub struct UpdateSubscriptionRequest {
     /// The complete new definition.
     #[prost(message, optional, tag = "1")]
     pub definition: ::core::option::Option<SubscriptionDefinition>,
+    /// A change is refused with SUBSCRIPTION_CHANGED unless `Subscription.revision` has this value. 0: any revision. Nodes
+    /// before version 0.2.5 ignore this field.
+    #[prost(uint64, tag = "2")]
+    pub expected_revision: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct UpdateSubscriptionResponse {

@@ -62,7 +62,9 @@ pub fn derive_json(mut builder: Builder, descriptors: &FileDescriptorSet) -> Bui
     for name in ["Subscription", "SubscriptionCheckpoint"] {
         builder = builder.message_attribute(path(name), "#[derive(serde::Serialize)]");
     }
-    builder = builder.field_attribute(path("Subscription.consumer_statuses"), "#[serde(skip)]");
+    for name in ["Subscription.consumer_statuses", "Subscription.revision"] {
+        builder = builder.field_attribute(path(name), "#[serde(skip)]");
+    }
     builder = builder.field_attribute(
         path("Selector.kind.all"),
         "#[serde(deserialize_with = \"crate::json::read_switch\")]",

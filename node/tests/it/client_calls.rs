@@ -78,7 +78,9 @@ pub async fn update(
     definition: v1::SubscriptionDefinition,
 ) -> Result<v1::UpdateSubscriptionResponse, Error> {
     let definition = Some(definition);
-    client.update_subscription(v1::UpdateSubscriptionRequest { definition }).await
+    client
+        .update_subscription(v1::UpdateSubscriptionRequest { definition, expected_revision: 0 })
+        .await
 }
 
 pub async fn get(

@@ -75,7 +75,8 @@ impl<'a> Service<'a> {
         definition: v1::SubscriptionDefinition,
     ) -> Result<Option<v1::Subscription>, Status> {
         let mut client = self.client();
-        let request = v1::UpdateSubscriptionRequest { definition: Some(definition) };
+        let request =
+            v1::UpdateSubscriptionRequest { definition: Some(definition), expected_revision: 0 };
         with_timeout(CHANGE_TIMEOUT, |it| client.update(it), request)
             .await
             .map(|answer| answer.subscription)

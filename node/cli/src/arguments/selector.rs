@@ -7,7 +7,7 @@ use reckon_api::v1::{self, event_pattern, selector::Kind};
 use crate::failure::Failure;
 
 /// Selector options. Only one kind can be used; `--where` and `--expression` can be combined.
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 #[command(next_help_heading = "Selector (only one kind)")]
 pub struct SelectorArgs {
     /// All events.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
 	"io"
 	"log/slog"
 	"runtime/debug"
@@ -112,10 +113,11 @@ type consumer struct {
 
 // worker lends its context to one handler at a time. The context outlives a handler, which may have passed it on.
 type worker struct {
-	ctx     context.Context
-	cancel  context.CancelCauseFunc
-	givenUp chan struct{}
-	first   *reckonv1.Delivery
+	ctx    context.Context
+	cancel context.CancelCauseFunc
+	first  *reckonv1.Delivery
+	// givenUp gets the time of the cancellation.
+	givenUp chan time.Time
 }
 
 type handlerResult struct {
@@ -183,12 +185,16 @@ func (s *consumer) run(ctx context.Context, call openCall[*reckonv1.ConsumeRespo
 func (s *consumer) dispatch(ctx context.Context, messages <-chan *reckonv1.ConsumeResponse) (isBroken bool) {
 	ticker := time.NewTicker(s.window.tick)
 	defer ticker.Stop()
+	var arrived []*reckonv1.Delivery
 	for stop := ctx.Done(); ; {
 		if ctx.Err() != nil {
 			stop = nil
 			s.window.stop()
 		}
-		starts := s.window.advance(time.Now())
+		now := time.Now()
+		s.window.receive(arrived, now)
+		arrived = nil
+		starts := s.window.advance(now)
 		for len(s.window.hung) > 0 {
 			s.giveUp(ctx, shift(&s.window.hung))
 		}
@@ -212,7 +218,7 @@ func (s *consumer) dispatch(ctx context.Context, messages <-chan *reckonv1.Consu
 				s.window.update(definition, time.Now())
 				ticker.Reset(s.window.tick)
 			}
-			s.window.receive(message.GetDeliveries().GetDeliveries(), time.Now())
+			arrived = message.GetDeliveries().GetDeliveries()
 			if s.UntilCaughtUp && message.GetCaughtUp() != nil {
 				s.window.drain()
 			}
@@ -223,7 +229,7 @@ func (s *consumer) dispatch(ctx context.Context, messages <-chan *reckonv1.Consu
 func (s *consumer) assignWorker(ctx context.Context, first *reckonv1.Delivery) *worker {
 	if len(s.idle) == 0 {
 		child, cancel := context.WithCancelCause(ctx)
-		s.idle = append(s.idle, &worker{ctx: child, cancel: cancel, givenUp: make(chan struct{})})
+		s.idle = append(s.idle, &worker{ctx: child, cancel: cancel, givenUp: make(chan time.Time, 1)})
 	}
 	w := shift(&s.idle)
 	w.first = first
@@ -235,9 +241,20 @@ func (s *consumer) giveUp(ctx context.Context, retry *reckonv1.Retry) {
 	w := s.busy[retry.Id]
 	delete(s.busy, retry.Id)
 	err := errors.New(retry.Reason + "; see ExtendFor")
-	close(w.givenUp)
+	w.givenUp <- time.Now()
 	w.cancel(err)
+	err = fmt.Errorf("%w. If it continues, it runs beside later events of its key", err)
 	s.logFailure(ctx, handlerResult{delivery: w.first, err: err})
+}
+
+// reportOverrun follows the end of a handler that was given up.
+func (s *consumer) reportOverrun(result handlerResult, cancelled time.Time) {
+	if overrun := time.Since(cancelled); overrun > cancellationGrace {
+		event := result.delivery.Event
+		slog.WarnContext(result.worker.ctx, "reckon: a handler failed to stop at its cancellation, so its effects may be out of order",
+			"subscription", s.subscription, "stream", event.GetStreamId(), "version", event.GetVersion(),
+			"overrun", overrun, "error", result.err)
+	}
 }
 
 func (s *consumer) handle(w *worker, batch []*reckonv1.Delivery) {
@@ -250,7 +267,8 @@ func (s *consumer) handle(w *worker, batch []*reckonv1.Delivery) {
 		result.took = time.Since(began)
 		select {
 		case s.results <- result:
-		case <-w.givenUp:
+		case cancelled := <-w.givenUp:
+			s.reportOverrun(result, cancelled)
 		}
 	}()
 	deliveries := make([]Delivery, len(batch))
@@ -263,6 +281,7 @@ func (s *consumer) handle(w *worker, batch []*reckonv1.Delivery) {
 func (s *consumer) finish(ctx context.Context, result handlerResult) {
 	delivery := result.delivery
 	if s.busy[delivery.Id] != result.worker {
+		s.reportOverrun(result, <-result.worker.givenUp)
 		return
 	}
 	delete(s.busy, delivery.Id)

@@ -2,6 +2,7 @@ package reckon
 
 import (
 	"context"
+	"log"
 	"strings"
 	"testing"
 	"time"
@@ -78,15 +79,31 @@ func TestHandlerBeyondTheAckTimeoutIsLogged(t *testing.T) {
 	equal(t, strings.Contains(logged.String(), "ack_timeout=1ms"), true)
 }
 
-func TestHangingHandlerIsCancelledAndRetried(t *testing.T) {
+func TestHangingHandlerIsCancelledRetriedAndLogged(t *testing.T) {
 	client := scripted(t, consume(t, refuse(codes.NotFound, ErrSubscriptionNotFound, nil), opening[0],
 		"opened {subscription {definition {ack_timeout_ms: 200}}}", opening[2], opening[3],
 		`> settle {retry {id: 1 reason: "the handler did not end within 200 ms"}}`))
+	logged := make(logLines, 100)
+	defer log.SetOutput(log.Writer())
+	log.SetOutput(logged)
 	causes := make(chan error)
 	_ = client.Consume(t.Context(), "s", func(ctx context.Context, _ Delivery) error {
 		<-ctx.Done()
 		causes <- context.Cause(ctx)
+		time.Sleep(cancellationGrace)
 		return nil
 	}, &ConsumeOptions{ExtendFor: -1})
 	equal(t, strings.Contains((<-causes).Error(), "ExtendFor"), true)
+	for line := range logged {
+		if strings.Contains(line, "failed to stop") {
+			break
+		}
+	}
+}
+
+type logLines chan string
+
+func (l logLines) Write(line []byte) (int, error) {
+	l <- string(line)
+	return len(line), nil
 }

@@ -64,7 +64,11 @@ const (
 	causesMax = 1000
 	// The store shortens a longer delay.
 	retryDelayMax = 24 * time.Hour
-	// A consumer extends the ack timeout of a running handler for this time.
+	// A cancelled handler that runs for longer has overlapped its retry under the default backoff.
+	cancellationGrace = 100 * time.Millisecond
+	// An update of a subscription begins again after a concurrent one.
+	updateAttemptsMax = 10
+	// A handler may run for this time beyond the ack timeout.
 	extendDefault      = 10 * time.Minute
 	batchEventsDefault = 100
 

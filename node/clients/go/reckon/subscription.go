@@ -2,6 +2,7 @@ package reckon
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
@@ -22,21 +23,30 @@ func (c *Client) CreateSubscription(
 	return answer, err
 }
 
-// UpdateSubscription reads the definition, lets change set its fields, and writes it back.
+// UpdateSubscription reads the definition, lets change set its fields, and writes it back. After a concurrent
+// update it begins again, so change can run several times.
 func (c *Client) UpdateSubscription(
 	ctx context.Context, name string, change func(*Subscription),
 ) (*reckonv1.UpdateSubscriptionResponse, error) {
 	if change == nil {
 		return nil, invalidField("change", "is nil")
 	}
-	definition, err := c.getDefinition(ctx, name)
-	if err != nil {
-		return nil, err
+	for attempt := 1; ; attempt++ {
+		stored, err := c.getSubscription(ctx, name)
+		if err != nil {
+			return nil, err
+		}
+		definition := stored.GetDefinition()
+		if change(definition); definition.Name != name {
+			return nil, invalidField("Name", "is %q, but must stay %q", definition.Name, name)
+		}
+		request := &reckonv1.UpdateSubscriptionRequest{Definition: definition, ExpectedRevision: stored.Revision}
+		answer, err := Call(ctx, c, c.subscriptions.Update, request)
+		if !errors.Is(err, Reason("SUBSCRIPTION_CHANGED")) || attempt == updateAttemptsMax {
+			reportZeros(ctx, definition, answer.GetSubscription().GetDefinition())
+			return answer, err
+		}
 	}
-	if change(definition); definition.Name != name {
-		return nil, invalidField("Name", "is %q, but must stay %q", definition.Name, name)
-	}
-	return Call(ctx, c, c.subscriptions.Update, &reckonv1.UpdateSubscriptionRequest{Definition: definition})
 }
 
 // ResetSubscription moves the checkpoint backward or forward. The zero [Start] is the beginning. Removed events are
@@ -51,12 +61,12 @@ func (c *Client) ResetSubscription(
 	case *reckonv1.ReadFrom_TimeUs:
 		from.Kind = &reckonv1.StartFrom_TimeUs{TimeUs: kind.TimeUs}
 	case *reckonv1.ReadFrom_At:
-		definition, err := c.getDefinition(ctx, name)
+		stored, err := c.getSubscription(ctx, name)
 		if err != nil {
 			return nil, err
 		}
 		from.Kind = &reckonv1.StartFrom_Version{Version: kind.At}
-		if stream := definition.GetSelector().GetStream(); stream == "" || stream == "$all" {
+		if stream := stored.GetDefinition().GetSelector().GetStream(); stream == "" || stream == "$all" {
 			from.Kind = &reckonv1.StartFrom_Position{Position: kind.At}
 		}
 	}
@@ -117,13 +127,23 @@ func (c *Client) replay(ctx context.Context, name string, positions []uint64) (u
 	return answer.GetReplayed(), err
 }
 
-func (c *Client) getDefinition(ctx context.Context, name string) (*Subscription, error) {
+func (c *Client) getSubscription(ctx context.Context, name string) (*reckonv1.Subscription, error) {
 	answer, err := Call(ctx, c, c.subscriptions.Get, &reckonv1.GetSubscriptionRequest{Subscription: referTo(name)})
-	return answer.GetSubscription().GetDefinition(), err
+	return answer.GetSubscription(), err
 }
 
 func referTo(name string) *reckonv1.SubscriptionRef {
 	return &reckonv1.SubscriptionRef{Kind: &reckonv1.SubscriptionRef_Name{Name: name}}
+}
+
+// reportZeros logs the settings that the store has replaced by their defaults.
+func reportZeros(ctx context.Context, sent, stored *Subscription) {
+	for field, value := range stored.ProtoReflect().Range {
+		if !field.HasPresence() && !sent.ProtoReflect().Has(field) {
+			slog.WarnContext(ctx, "reckon: a setting is zero, which counts as omitted",
+				"subscription", sent.Name, "setting", field.Name(), "value", value.Interface())
+		}
+	}
 }
 
 func reportLeftOut(ctx context.Context, name string, from *reckonv1.StartFrom, leftOut *reckonv1.LeftOut) {

@@ -95,8 +95,10 @@ type Subscription struct {
 	Consumers []string `protobuf:"bytes,8,rep,name=consumers,proto3" json:"consumers,omitempty"`
 	// The same consumers in the same order. Empty from nodes before version 0.2.4.
 	ConsumerStatuses []*ConsumerStatus `protobuf:"bytes,9,rep,name=consumer_statuses,json=consumerStatuses,proto3" json:"consumer_statuses,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// Starts at 1, and rises with each change of the definition. 0 from nodes before version 0.2.5.
+	Revision      uint64 `protobuf:"varint,10,opt,name=revision,proto3" json:"revision,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *Subscription) Reset() {
@@ -190,6 +192,13 @@ func (x *Subscription) GetConsumerStatuses() []*ConsumerStatus {
 		return x.ConsumerStatuses
 	}
 	return nil
+}
+
+func (x *Subscription) GetRevision() uint64 {
+	if x != nil {
+		return x.Revision
+	}
+	return 0
 }
 
 type ConsumerStatus struct {
@@ -556,9 +565,12 @@ func (x *CreateSubscriptionResponse) GetDoubt() bool {
 type UpdateSubscriptionRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The complete new definition.
-	Definition    *SubscriptionDefinition `protobuf:"bytes,1,opt,name=definition,proto3" json:"definition,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Definition *SubscriptionDefinition `protobuf:"bytes,1,opt,name=definition,proto3" json:"definition,omitempty"`
+	// A change is refused with SUBSCRIPTION_CHANGED unless `Subscription.revision` has this value. 0: any revision. Nodes
+	// before version 0.2.5 ignore this field.
+	ExpectedRevision uint64 `protobuf:"varint,2,opt,name=expected_revision,json=expectedRevision,proto3" json:"expected_revision,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *UpdateSubscriptionRequest) Reset() {
@@ -596,6 +608,13 @@ func (x *UpdateSubscriptionRequest) GetDefinition() *SubscriptionDefinition {
 		return x.Definition
 	}
 	return nil
+}
+
+func (x *UpdateSubscriptionRequest) GetExpectedRevision() uint64 {
+	if x != nil {
+		return x.ExpectedRevision
+	}
+	return 0
 }
 
 type UpdateSubscriptionResponse struct {
@@ -3591,7 +3610,7 @@ var File_reckon_v1_subscriptions_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\n" +
-	"\x1dreckon/v1/subscriptions.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\x1a\x1creckon/v1/subscription.proto\"\x86\x03\n" +
+	"\x1dreckon/v1/subscriptions.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\x1a\x1creckon/v1/subscription.proto\"\xa2\x03\n" +
 	"\fSubscription\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12A\n" +
 	"\n" +
@@ -3605,7 +3624,9 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x06parked\x18\x06 \x01(\x04R\x06parked\x12\x18\n" +
 	"\adropped\x18\a \x01(\x04R\adropped\x12\x1c\n" +
 	"\tconsumers\x18\b \x03(\tR\tconsumers\x12F\n" +
-	"\x11consumer_statuses\x18\t \x03(\v2\x19.reckon.v1.ConsumerStatusR\x10consumerStatuses\"\xc8\x01\n" +
+	"\x11consumer_statuses\x18\t \x03(\v2\x19.reckon.v1.ConsumerStatusR\x10consumerStatuses\x12\x1a\n" +
+	"\brevision\x18\n" +
+	" \x01(\x04R\brevision\"\xc8\x01\n" +
 	"\x0eConsumerStatus\x12\x12\n" +
 	"\x04user\x18\x01 \x01(\tR\x04user\x12\x1f\n" +
 	"\vpending_max\x18\x02 \x01(\rR\n" +
@@ -3631,11 +3652,12 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\fsubscription\x18\x01 \x01(\v2\x17.reckon.v1.SubscriptionR\fsubscription\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\bR\acreated\x12-\n" +
 	"\bleft_out\x18\x03 \x01(\v2\x12.reckon.v1.LeftOutR\aleftOut\x12\x14\n" +
-	"\x05doubt\x18\x04 \x01(\bR\x05doubt\"^\n" +
+	"\x05doubt\x18\x04 \x01(\bR\x05doubt\"\x8b\x01\n" +
 	"\x19UpdateSubscriptionRequest\x12A\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2!.reckon.v1.SubscriptionDefinitionR\n" +
-	"definition\"s\n" +
+	"definition\x12+\n" +
+	"\x11expected_revision\x18\x02 \x01(\x04R\x10expectedRevision\"s\n" +
 	"\x1aUpdateSubscriptionResponse\x12;\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x17.reckon.v1.SubscriptionR\fsubscription\x12\x18\n" +
 	"\achanged\x18\x02 \x01(\bR\achanged\"X\n" +

@@ -119,6 +119,11 @@ async function run<E extends EventBody>(
       return undefined;
     },
     reportHung: ({ event }, error) => onError(error, event && decodeEvent(event)),
+    reportOverrun: ({ event = create(v1.EventSchema) }, overrunMs) =>
+      warn(
+        `the handler of ${name} failed to stop for ${event.streamId}@${event.version}: it ran ${overrunMs} ms beyond ` +
+          "its cancellation, so its effects may be out of order",
+      ),
     reportLate: ({ event = create(v1.EventSchema) }, tookMs, ackTimeoutMs) =>
       warn(
         `the handler of ${name} took ${tookMs} ms for ${event.streamId}@${event.version} and exceeded the ack timeout ` +

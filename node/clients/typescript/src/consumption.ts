@@ -3,7 +3,7 @@ import type { Call } from "./connection.js";
 import { UnavailableError } from "./errors.js";
 import type { Failure } from "./failure.js";
 import type * as v1 from "./gen/v1.js";
-import { SEND_LOOP_ITERATIONS } from "./limits.js";
+import { CANCELLATION_GRACE_MS, SEND_LOOP_ITERATIONS } from "./limits.js";
 import { nextOrBroken } from "./retry.js";
 import type { Batch, Window } from "./window.js";
 
@@ -14,12 +14,15 @@ export interface Runner {
   handle(batch: Batch, cancellation: AbortController): Promise<Failure | undefined>;
   /** An error ends the consumer. */
   reportHung(delivery: v1.Delivery, error: Error): void;
+  /** A handler has ended this long after it was given up. */
+  reportOverrun(delivery: v1.Delivery, overrunMs: number): void;
   reportLate(delivery: v1.Delivery, tookMs: number, ackTimeoutMs: bigint): void;
 }
 
 /** Runs the handlers for one call of `Consume`. */
 export class Consumption {
   readonly #running = new Map<Batch, AbortController>();
+  readonly #givenUpMs = new WeakMap<Batch, number>();
   /** Set when the call has ended. */
   #onDone: (() => void) | undefined;
   /** Set when the last request is sent. It limits the wait for the node's confirmation. */
@@ -41,14 +44,15 @@ export class Consumption {
       this.#advance();
       while ((answer = await nextOrBroken(this.call)) && answer !== "broken") {
         const { message, definition } = answer;
+        const nowMs = performance.now();
         if (definition) {
-          this.window.update(definition, performance.now());
+          this.window.update(definition, nowMs);
           clearInterval(ticker);
           ticker = setInterval(() => this.#advance(), this.window.tickMs);
         }
-        if (message.case === "deliveries") this.window.receive(message.value.deliveries, performance.now());
+        if (message.case === "deliveries") this.window.receive(message.value.deliveries, nowMs);
         if (message.case === "caughtUp" && untilCaughtUp) this.window.drain();
-        this.#advance();
+        this.#advance(false, nowMs);
       }
     } finally {
       this.window.disconnect();
@@ -69,8 +73,8 @@ export class Consumption {
     this.#advance();
   }
 
-  #advance(followsHandler = false): void {
-    const starts = this.window.advance(performance.now());
+  #advance(followsHandler = false, nowMs = performance.now()): void {
+    const starts = this.window.advance(nowMs);
     for (const { batch, reason } of this.window.hung.splice(0)) this.#giveUp(batch, reason);
     for (const batch of starts) void this.#runHandler(batch, followsHandler && !this.window.hasUnsentAcks);
     if (this.window.isDone) this.#onDone?.();
@@ -80,7 +84,9 @@ export class Consumption {
   }
 
   #giveUp(batch: Batch, reason: string): void {
-    const timeout = new DOMException(`${reason}; see extendForMs`, "TimeoutError");
+    const message = `${reason}; see extendForMs. If it continues, it runs beside later events of its key`;
+    const timeout = new DOMException(message, "TimeoutError");
+    this.#givenUpMs.set(batch, performance.now());
     this.#running.get(batch)?.abort(timeout);
     this.#running.delete(batch);
     try {
@@ -108,6 +114,10 @@ export class Consumption {
       if (!this.#running.delete(batch)) return;
       this.#fatal ??= { error };
       this.window.abandon(delivery);
+    } finally {
+      const givenUpMs = this.#givenUpMs.get(batch);
+      const overrunMs = givenUpMs === undefined ? 0 : Math.round(performance.now() - givenUpMs);
+      if (overrunMs > CANCELLATION_GRACE_MS) this.runner.reportOverrun(delivery, overrunMs);
     }
     this.#advance(true);
   }

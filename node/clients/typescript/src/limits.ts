@@ -51,7 +51,11 @@ export const REASON_BYTES_MAX = 1_024;
 export const REASON_ERRORS_MAX = 8;
 /** The store shortens a longer delay. */
 export const RETRY_DELAY_MS_MAX = 24 * 3_600_000;
-/** A consumer extends the ack timeout of a running handler for this time. */
+/** A cancelled handler that runs for longer has overlapped its retry under the default backoff. */
+export const CANCELLATION_GRACE_MS = 100;
+/** An update of a subscription begins again after a concurrent one. */
+export const UPDATE_ATTEMPTS_MAX = 10;
+/** A handler may run for this time beyond the ack timeout. */
 export const EXTEND_MS_DEFAULT = 600_000;
 export const BATCH_EVENTS_DEFAULT = 100;
 /** `snapshotEvery` keeps this many snapshots of a stream. */

@@ -3,6 +3,7 @@ import { checkKeys, checkMessage, integer, invalid } from "./check.js";
 import type { Abortable, Connection } from "./connection.js";
 import { ReckonError } from "./errors.js";
 import * as v1 from "./gen/v1.js";
+import { UPDATE_ATTEMPTS_MAX } from "./limits.js";
 import { ask } from "./retry.js";
 import { describeLack, encodeFrom, lackReporter, type From, type LackOptions } from "./selection.js";
 import { warn } from "./warnings.js";
@@ -66,6 +67,7 @@ export async function createSubscription(
   // The protocol cannot tell false and "" from an omitted setting.
   if ((settings.holdKey === false && stored?.holdKey) || (settings.description === "" && stored?.description))
     answer = await send(false);
+  reportZeros(name, settings, stored);
   reportLack(name, answer, from, { onLack, onDoubt });
   return { created: answer.created };
 }
@@ -78,12 +80,22 @@ export async function updateSubscription(
   checkKeys("options", options, ["signal", ...SETTINGS]);
   const { signal, ...settings } = options;
   const changes = encodeSettings(settings);
-  const stored = await getDefinition(connection, name, signal);
   checkMessage("options", v1.SubscriptionDefinitionSchema, changes);
-  // The stored message keeps the fields that this package does not know.
   const converted = Object.entries(create(v1.SubscriptionDefinitionSchema, changes));
-  const definition = Object.assign(stored, Object.fromEntries(converted.filter(([key]) => key in changes)));
-  return ask(connection, v1.Subscriptions.method.update, { definition }, signal);
+  for (let attempt = 1; ; attempt++) {
+    const { definition, revision } = await getDefinition(connection, name, signal);
+    // The stored message keeps the fields that this package does not know.
+    Object.assign(definition, Object.fromEntries(converted.filter(([key]) => key in changes)));
+    const request = { definition, expectedRevision: revision };
+    try {
+      const answer = await ask(connection, v1.Subscriptions.method.update, request, signal);
+      reportZeros(name, settings, answer.subscription?.definition);
+      return answer;
+    } catch (error) {
+      const isConflict = error instanceof ReckonError && error.reason === "SUBSCRIPTION_CHANGED";
+      if (!isConflict || attempt === UPDATE_ATTEMPTS_MAX) throw error;
+    }
+  }
 }
 
 export async function resetSubscription(
@@ -94,8 +106,8 @@ export async function resetSubscription(
 ): Promise<void> {
   checkKeys("options", options, ["onLack", "onDoubt", "signal"]);
   const { signal } = options;
-  const definition = encodeFrom(to).case === "at" ? await getDefinition(connection, name, signal) : undefined;
-  const request = { subscription: refer(name), to: { kind: encodeStart(to, definition?.selector?.kind) } };
+  const stored = encodeFrom(to).case === "at" ? await getDefinition(connection, name, signal) : undefined;
+  const request = { subscription: refer(name), to: { kind: encodeStart(to, stored?.definition.selector?.kind) } };
   const answer = await ask(connection, v1.Subscriptions.method.reset, request, signal);
   if (answer.hasReader) warn(`the reset of ${name} rebuilds nothing: its reader continues at its own checkpoint`);
   reportLack(name, answer, to, options);
@@ -121,10 +133,21 @@ async function getDefinition(
   connection: Connection,
   name: string,
   signal?: AbortSignal,
-): Promise<v1.SubscriptionDefinition> {
+): Promise<{ definition: v1.SubscriptionDefinition; revision: bigint }> {
   const { subscription } = await ask(connection, v1.Subscriptions.method.get, { subscription: refer(name) }, signal);
   if (!subscription?.definition) throw new ReckonError(`the store returned no definition of ${name}`);
-  return subscription.definition;
+  return { definition: subscription.definition, revision: subscription.revision };
+}
+
+function reportZeros(name: string, settings: object, stored: object | undefined): void {
+  // A generated message has 0 in each omitted field.
+  if (!stored || "$typeName" in settings) return;
+  for (const [key, value] of Object.entries(settings) as [string, unknown][]) {
+    const inForce: unknown = Reflect.get(stored, key);
+    if (value instanceof Object && inForce instanceof Object) reportZeros(name, value, inForce);
+    else if ((value === 0 || value === 0n) && inForce)
+      warn(`${key} is 0, which counts as omitted: the subscription ${name} has ${Number(inForce)}`);
+  }
 }
 
 /** The change is made, so the default must not fail the call. */

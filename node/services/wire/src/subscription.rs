@@ -233,6 +233,7 @@ pub fn subscription(
         dropped: state.dropped,
         consumers,
         consumer_statuses: Vec::new(),
+        revision: state.revision,
         definition: Some(definition),
     })
 }

@@ -3,7 +3,7 @@
 use futures::TryStreamExt as _;
 use reckon_api::Reason;
 use reckon_api::v1::{self, SubscriptionRef, selector};
-use reckon_testkit::{Store, one_node};
+use reckon_testkit::{Store, one_node, reckon, reckon_notices};
 
 use crate::client_calls::{
     TestConsumer, ack_upto, all_events, append, create, delete, events, exists, get, reason_of,
@@ -206,4 +206,40 @@ async fn description_is_refused_while_level_is_held() {
     client.raise_feature_level().await.unwrap();
     assert!(create(&client, described("new")).await.unwrap().created);
     assert!(update(&client, described("old")).await.unwrap().changed);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn update_of_stale_revision_is_refused() {
+    let (_store, client) = one_node(&[]).await;
+    let created = create(&client, all_events("mail")).await.unwrap().subscription.unwrap();
+    let resize = |pool_size| {
+        client.update_subscription(v1::UpdateSubscriptionRequest {
+            definition: Some(v1::SubscriptionDefinition { pool_size, ..all_events("mail") }),
+            expected_revision: created.revision,
+        })
+    };
+    assert!(resize(2).await.unwrap().changed);
+    assert!(!resize(2).await.unwrap().changed, "a retry succeeds");
+    assert_eq!(reason_of(&resize(3).await.unwrap_err()), Some(Reason::SubscriptionChanged));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn command_line_loses_no_setting_silently() {
+    let (store, client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    create(&client, all_events("mail")).await.unwrap();
+    std::thread::scope(|scope| {
+        for option in ["--pool-size=3", "--buffer-size=4", "--max-in-flight=5", "--hold-key"] {
+            scope.spawn(move || reckon(node, &["subscription", "update", "mail", option]));
+        }
+    });
+    let now = get(&client, SubscriptionRef::named("mail")).await.unwrap().definition.unwrap();
+    assert_eq!((now.pool_size, now.buffer_size, now.max_in_flight, now.hold_key), (3, 4, 5, true));
+    for (verb, option, expected) in
+        [("create", "--hold-key=false", "has `yes`"), ("update", "--pool-size=0", "has `1`")]
+    {
+        let notices = reckon_notices(node, &["subscription", verb, "mail", "--all", option]);
+        assert_eq!(notices.matches("counts as omitted").count(), 1, "{notices}");
+        assert!(notices.contains(expected), "{notices}");
+    }
 }

@@ -2,7 +2,6 @@
 
 mod definitions;
 mod failover;
-mod handlers;
 mod parking;
 mod peek;
 mod versions;

@@ -163,7 +163,8 @@ impl Consumer {
     /// the running handlers, at most for the options' drain timeout, and sends their results.
     ///
     /// Handlers run inside this future: concurrently, but on one thread. A handler with a long computation should start
-    /// its own task. A handler that returns an error or panics causes a retry of its event.
+    /// its own task, and end that task when it is dropped. A handler that returns an error or panics causes a retry of
+    /// its event.
     ///
     /// Returns an error only after a permanent refusal, for example because the subscription does not exist. If no node
     /// can be reached, the consumer retries until `shutdown` completes.

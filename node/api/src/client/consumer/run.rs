@@ -194,6 +194,12 @@ where
             if let Some(cancellation) = self.cancellations.remove(key_of(&delivery)) {
                 cancellation.abort();
             }
+            tracing::warn!(
+                subscription = ?self.consumer.subscription.kind,
+                position = delivery.event.as_ref().map(|event| event.position),
+                reason,
+                "a handler is dropped; a task that it has started runs beside later events of its key"
+            );
             (self.consumer.observe)(Progress::Hung { delivery: Box::new(delivery), reason });
         }
         for key in starts {
@@ -220,6 +226,7 @@ where
             // Handlers that never wait would keep the connection from sending.
             tokio::task::yield_now().await;
         }
+        let tick = self.window.terms.tick;
         tokio::select! {
             biased;
             message = receive(self.call.as_mut()) => match message {
@@ -239,7 +246,8 @@ where
                     next = self.running.next().now_or_never().flatten();
                 }
             }
-            () = sleep(self.window.terms.tick) => {}
+            // The block creates no timer if a handler ends at once.
+            () = async { sleep(tick).await } => {}
         }
         Ok(())
     }
@@ -304,9 +312,23 @@ where
     /// Waits until the store has processed the results of a call that the window has left.
     async fn close_call(&mut self) {
         let Some(mut call) = self.call.take() else { return };
-        let ended = async { while let Ok(Some(_)) = call.next().await {} };
+        let attempt_timeout = self.consumer.client.options().attempt_timeout;
+        let ended = async {
+            loop {
+                tokio::select! {
+                    biased;
+                    // A cancelled handler is dropped only when it is polled.
+                    Some(done) = self.running.next() => if let Ok(done) = done {
+                        self.record_result(done);
+                    },
+                    message = call.next() => if !matches!(message, Ok(Some(_))) {
+                        break;
+                    },
+                }
+            }
+        };
         // Even if the server does not end the call in time, it has received the results.
-        let _ = timeout(self.consumer.client.options().attempt_timeout, ended).await;
+        let _ = timeout(attempt_timeout, ended).await;
     }
 }
 

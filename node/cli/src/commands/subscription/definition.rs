@@ -14,7 +14,7 @@ use crate::arguments::time::Moment;
 use crate::failure::Failure;
 
 /// The fields of a definition. Without an option, a field keeps its value, or gets the store's default.
-#[derive(Debug, clap::Args)]
+#[derive(Debug, Clone, clap::Args)]
 pub struct DefinitionArgs {
     #[command(flatten)]
     selector: SelectorArgs,
@@ -25,7 +25,7 @@ pub struct DefinitionArgs {
     #[command(flatten)]
     sink: SinkArgs,
     #[command(flatten)]
-    settings: SettingArgs,
+    pub settings: SettingArgs,
 }
 
 /// The heading of the options for delivery to consumers.
@@ -33,7 +33,7 @@ pub const CONSUMERS_HEADING: &str = "Delivery to consumers";
 /// The heading of the options for delivery to a sink.
 pub const SINK_HEADING: &str = "Delivery to an HTTP sink, by `reckon sink` or the operator";
 
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 #[command(next_help_heading = "Start")]
 struct StartArgs {
     /// The first event to deliver: beginning, end, a position, or a time.
@@ -44,7 +44,7 @@ struct StartArgs {
     from_version: Option<u64>,
 }
 
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 #[command(next_help_heading = CONSUMERS_HEADING)]
 struct ConsumerArgs {
     /// The type of the subscription, also with the prefix `by_`. It must match the selector.
@@ -62,7 +62,7 @@ struct ConsumerArgs {
     strategy: Option<Strategy>,
 }
 
-#[derive(Debug, Default, clap::Args)]
+#[derive(Debug, Clone, Default, clap::Args)]
 #[command(next_help_heading = SINK_HEADING)]
 struct SinkArgs {
     /// The URL that receives the events as CloudEvents: http://… or https://….

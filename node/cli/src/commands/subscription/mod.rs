@@ -16,7 +16,7 @@ use list::List;
 use parked::{Discard, Parked, Replay};
 use peek::Peek;
 use reckon_api::v1::ack_request::Upto;
-use reckon_api::{Client, text, v1};
+use reckon_api::{Client, Reason, text, v1};
 
 use crate::arguments::names::literal_wildcard;
 use crate::failure::Failure;
@@ -234,7 +234,7 @@ impl Create {
             let name = self.name.unwrap_or_default();
             let mut definition =
                 v1::SubscriptionDefinition { name, ..v1::SubscriptionDefinition::default() };
-            self.definition.apply(&mut definition)?;
+            self.definition.clone().apply(&mut definition)?;
             if definition.selector.is_none() {
                 return Err(Failure::usage(
                     "a selector is required: --all, --stream, --event-type, \
@@ -248,32 +248,47 @@ impl Create {
             v1::CreateSubscriptionRequest { definition: Some(definition), keep_omitted_settings };
         let answer = client.create_subscription(request).await?;
         let done = if answer.created { "created" } else { "unchanged" };
-        show::print_start(
-            &answer.subscription.unwrap_or_default(),
-            done,
-            answer.left_out,
-            answer.doubt,
-            output,
-        )
+        let subscription = answer.subscription.unwrap_or_default();
+        output.notices(self.definition.settings.describe_ignored(&subscription))?;
+        show::print_start(&subscription, done, answer.left_out, answer.doubt, output)
     }
 }
 
 impl Update {
+    /// An update begins again after a concurrent one.
+    const ATTEMPTS_MAX: u32 = 10;
+
     async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
-        let definition = if let Some(file) = self.file {
-            read(&file)?
-        } else {
-            let subscription = self.name.map(v1::SubscriptionRef::named);
-            let request = v1::GetSubscriptionRequest { subscription };
-            let present = client.get_subscription(request).await?;
-            let mut definition = present.definition.unwrap_or_default();
-            self.definition.apply(&mut definition)?;
-            definition
+        let mut attempts = 0;
+        let answer = loop {
+            attempts += 1;
+            let request = self.prepare_request(client).await?;
+            match client.update_subscription(request).await {
+                Err(error)
+                    if error.reason() == Some(Reason::SubscriptionChanged)
+                        && attempts < Self::ATTEMPTS_MAX => {}
+                result => break result?,
+            }
         };
-        let request = v1::UpdateSubscriptionRequest { definition: Some(definition) };
-        let answer = client.update_subscription(request).await?;
         let done = if answer.changed { "updated" } else { "unchanged" };
-        show::print_change(&answer.subscription.unwrap_or_default(), done, output)
+        let subscription = answer.subscription.unwrap_or_default();
+        output.notices(self.definition.settings.describe_ignored(&subscription))?;
+        show::print_change(&subscription, done, output)
+    }
+
+    async fn prepare_request(
+        &self,
+        client: &Client,
+    ) -> Result<v1::UpdateSubscriptionRequest, Failure> {
+        if let Some(file) = &self.file {
+            let definition = Some(read(file)?);
+            return Ok(v1::UpdateSubscriptionRequest { definition, expected_revision: 0 });
+        }
+        let subscription = self.name.as_ref().map(v1::SubscriptionRef::named);
+        let present = client.get_subscription(v1::GetSubscriptionRequest { subscription }).await?;
+        let mut definition = present.definition;
+        self.definition.clone().apply(definition.get_or_insert_default())?;
+        Ok(v1::UpdateSubscriptionRequest { definition, expected_revision: present.revision })
     }
 }
 

@@ -11,7 +11,7 @@ use crate::arguments::time::duration;
 const OF_SINK: &str = "sink.";
 
 /// One option for each setting.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub struct SettingArgs(ArgMatches);
 
 impl clap::Args for SettingArgs {
@@ -44,6 +44,21 @@ impl SettingArgs {
     /// Whether an option for a setting of the sink is given.
     pub fn has_sink_option(&self) -> bool {
         self.0.ids().any(|id| id.as_str().starts_with(OF_SINK))
+    }
+
+    /// Notices about options without effect: the protocol cannot tell 0, false or an empty text from an omitted setting.
+    pub fn describe_ignored(&self, subscription: &v1::Subscription) -> Vec<String> {
+        let Some(stored) = &subscription.definition else { return Vec::new() };
+        let mut wanted = stored.clone();
+        self.apply(&mut wanted);
+        let ignored = rows(stored).into_iter().zip(rows(&wanted)).filter(|(is, given)| is != given);
+        let describe = |(name, value): (String, String)| {
+            let option = name.replace(' ', "-");
+            format!(
+                "--{option} is 0, false or empty, which counts as omitted: the subscription has `{value}`"
+            )
+        };
+        ignored.map(|(row, _)| describe(row)).collect()
     }
 
     /// Sets the settings for which options are given.

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::Key;
+use super::overdue::Overdue;
 
 /// Identifies a consumer. Ids ascend in the order in which consumers connect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -50,16 +50,15 @@ pub(super) struct Consumer {
     pub ready: BTreeSet<u64>,
     /// It has declared that none of its pending events reaches a handler.
     pub handles_no_more: bool,
-    /// The keys whose handlers may hang, each with the id of the delivery that has timed out. Any result for that
-    /// delivery, or for a later one of the key, removes the key.
-    pub overdue: BTreeMap<Key, u64>,
+    /// A result for the delivery that has timed out, or for a later one of its key, removes the key.
+    pub overdue: Overdue,
     pub last_id: u64,
     /// Only in a group: how long its last settlements took, the newest first.
     pub settlement_ms: VecDeque<u64>,
 }
 
 impl Consumer {
-    pub const fn new(demand: Demand, key_window: usize) -> Self {
+    pub fn new(demand: Demand, key_window: usize) -> Self {
         Self {
             demand,
             key_window,
@@ -68,7 +67,7 @@ impl Consumer {
             in_flight: BTreeMap::new(),
             ready: BTreeSet::new(),
             handles_no_more: false,
-            overdue: BTreeMap::new(),
+            overdue: Overdue::default(),
             last_id: 0,
             settlement_ms: VecDeque::new(),
         }

@@ -144,8 +144,21 @@ fn lowered_timeout_begins_with_the_next_extension() {
     deliver(&mut dispatch, "ab", 0);
     dispatch.extend(ConsumerId(1), 1, 60);
     dispatch.set_settings(Settings { ack_timeout_ms: 10, ..dispatch.settings().clone() });
+    assert_eq!(deliver(&mut dispatch, "", 65), "");
     dispatch.extend(ConsumerId(1), 2, 70);
-    assert_eq!(deliver(&mut dispatch, "", TIMEOUT_MS), "1>1");
-    dispatch.settle(ConsumerId(1), 3, Settlement::Ack, TIMEOUT_MS);
+    assert_eq!(deliver(&mut dispatch, "", 80), "1>1");
+    dispatch.settle(ConsumerId(1), 3, Settlement::Ack, 80);
     assert_eq!(deliver(&mut dispatch, "", TIMEOUT_MS + 60), "0>1");
+}
+
+#[test]
+fn unanswered_timeouts_hide_no_later_hanging_handler() {
+    let mut dispatch = dispatch(None, 1);
+    let settings = Settings { max_retries: 0, max_in_flight: 1, ..dispatch.settings().clone() };
+    dispatch.set_settings(settings);
+    deliver(&mut dispatch, "abb", 0);
+    assert_eq!(deliver(&mut dispatch, "", TIMEOUT_MS), "1>1");
+    assert_eq!(deliver(&mut dispatch, "", 2 * TIMEOUT_MS), "2>1");
+    dispatch.extend(ConsumerId(1), 3, 210);
+    assert_eq!(dispatch.counters().processed_at_ms, None);
 }

@@ -22,6 +22,7 @@ mod consumer;
 mod group_tests;
 mod hand_out;
 mod lane;
+mod overdue;
 mod pins;
 mod progress;
 mod settings;
@@ -180,6 +181,10 @@ impl<E: Clone> Dispatch<E> {
     pub fn set_settings(&mut self, settings: Settings) {
         for lane in self.lanes.values_mut() {
             lane.granted_ms = lane.granted_ms.max(self.settings.ack_timeout_ms);
+        }
+        if settings.ack_timeout_ms < self.settings.ack_timeout_ms {
+            let keys = self.leases.drain().map(|Reverse((_, key))| key);
+            self.leases = keys.map(|key| Reverse((self.now_ms, key))).collect();
         }
         self.settings = settings;
         self.choose_served();

@@ -34,16 +34,14 @@ impl<E: Clone> Dispatch<E> {
         let held = self.consumers.get(&consumer).and_then(|it| it.in_flight.get(&id).copied());
         let Some(position) = held else {
             self.counters.late += 1;
-            self.consumers
-                .entry(consumer)
-                .and_modify(|it| it.overdue.retain(|_, overdue| *overdue != id));
+            self.consumers.entry(consumer).and_modify(|it| it.overdue.remove_delivery(id));
             return false;
         };
         if let Some(consumer) = self.consumers.get_mut(&consumer)
             && !consumer.overdue.is_empty()
             && let Some(entry) = self.entries.get(&position)
         {
-            consumer.overdue.remove(&entry.key);
+            consumer.overdue.remove_key(&entry.key);
         }
         if self.settings.group.is_some()
             && let Some((consumer, entry)) =
@@ -84,7 +82,7 @@ impl<E: Clone> Dispatch<E> {
             entry.leased_ms = now_ms;
             lane.restart_timeout(now_ms);
             // A slow handler is no stall, unless it keeps failing. Events behind a hanging one are extended too.
-            if !self.has_failed_last && !consumer.overdue.contains_key(&entry.key) {
+            if !self.has_failed_last && !consumer.overdue.contains(&entry.key) {
                 self.counters.processed_at_ms = Some(now_ms);
             }
         }

@@ -35,7 +35,9 @@ impl<E: Clone> Dispatch<E> {
             // In a group, the next event may be due too.
             if due > now_ms || alone.is_some() {
                 lane.leased = true;
-                self.leases.push(Reverse((due, Arc::clone(&key))));
+                // After an update, an extension can bring the timeout forward.
+                let check_at = due.min(now_ms.saturating_add(self.settings.ack_timeout_ms));
+                self.leases.push(Reverse((check_at, Arc::clone(&key))));
             }
             if due > now_ms {
                 continue;
@@ -43,9 +45,8 @@ impl<E: Clone> Dispatch<E> {
             self.counters.timed_out += 1;
             if let Some((holder, id)) = self.entries.get(&position).and_then(|entry| entry.flight)
                 && let Some(consumer) = self.consumers.get_mut(&holder)
-                && consumer.overdue.len() < self.settings.max_in_flight
             {
-                consumer.overdue.insert(key, id);
+                consumer.overdue.insert(key, id, self.settings.max_in_flight);
             }
             let reason = format!("not settled within {timeout_ms} ms");
             self.retry_or_park(position, reason, None, now_ms);

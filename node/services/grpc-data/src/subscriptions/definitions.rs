@@ -103,6 +103,7 @@ impl SubscriptionsService {
     ) -> Result<v1::UpdateSubscriptionResponse, Status> {
         let definition = self.validate(request.definition, false).await?;
         check_level(&leading, &definition)?;
+        let expected = Some(request.expected_revision).filter(|revision| *revision > 0);
         loop {
             let found = find_by_name(&leading.member.reader(), &definition.name)?;
             let before = found.definition()?;
@@ -117,12 +118,14 @@ impl SubscriptionsService {
             }
             let command = SubscriptionCommand::Update {
                 target: found.target(),
-                revision: found.state.revision,
+                revision: expected.unwrap_or(found.state.revision),
                 definition: definition.encode_to_vec().into(),
             };
             match self.change(&leading, &found.name, command).await {
                 // Another request has changed the subscription meanwhile: read it again and retry.
-                Err(status) if Reason::of(&status) == Some(Reason::SubscriptionChanged) => {}
+                Err(status)
+                    if expected.is_none()
+                        && Reason::of(&status) == Some(Reason::SubscriptionChanged) => {}
                 decided => {
                     let (state, changed) = changed_state(decided?)?;
                     let subscription = Some(self.describe(&found.name, &state).await?);

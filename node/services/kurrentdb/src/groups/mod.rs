@@ -184,6 +184,7 @@ impl Store {
         let (selector, start_from, to) = (stored.selector, stored.start_from, wanted.start_from);
         let request = v1::UpdateSubscriptionRequest {
             definition: Some(v1::SubscriptionDefinition { selector, start_from, ..wanted }),
+            ..Default::default()
         };
         group.name.explain(self.subscriptions.update(Request::new(request)).await)?;
         if group.start != before.start && subscription.checkpoint.is_none_or(|it| it.at_us == 0) {

@@ -111,7 +111,7 @@ fn subscription_needs_its_selected_streams() {
             &v1::CreateSubscriptionRequest { definition: definition.clone(), ..Default::default() },
             &expected,
         );
-        check(&v1::UpdateSubscriptionRequest { definition }, &expected);
+        check(&v1::UpdateSubscriptionRequest { definition, expected_revision: 0 }, &expected);
     }
 }
 

@@ -102,7 +102,10 @@ fn requests_with_secrets(store: &SecureStore, token: &str) -> Vec<(&'static str,
     .map(|kind| {
         let selector = Some(v1::Selector { kind: Some(kind) });
         let definition = Some(v1::SubscriptionDefinition { selector, ..definition("other", "") });
-        ("Subscriptions/Update", v1::UpdateSubscriptionRequest { definition }.encode_to_vec())
+        (
+            "Subscriptions/Update",
+            v1::UpdateSubscriptionRequest { definition, expected_revision: 0 }.encode_to_vec(),
+        )
     });
     let sink = Some(v1::Sink {
         url: format!("http://127.0.0.1:{}/{PLANTED}", store.node(0).http),

@@ -54,12 +54,15 @@ impl Lane {
         self.renewed = now;
     }
 
-    /// Queues a delivery. A higher epoch invalidates the queued ones.
-    pub fn push(&mut self, delivery: v1::Delivery) {
+    /// Queues a delivery. A higher epoch invalidates the queued ones; returns their number.
+    pub fn push(&mut self, delivery: v1::Delivery) -> usize {
+        let mut invalid = 0;
         if self.behind.back().is_some_and(|last| last.epoch < delivery.epoch) {
+            invalid = self.behind.len();
             self.behind.clear();
         }
         self.behind.push_back(delivery);
+        invalid
     }
 
     /// The next delivery, if the store has taken back the handler's event. Its ack timeout is running.

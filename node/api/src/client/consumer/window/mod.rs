@@ -3,6 +3,8 @@
 //! Pure: callers pass the time, run the handlers and send the requests.
 
 mod lane;
+#[cfg(test)]
+mod model_tests;
 mod requests;
 mod terms;
 #[cfg(test)]
@@ -46,6 +48,8 @@ pub struct Window {
     lanes: HashMap<String, Lane>,
     /// The keys whose handlers have ended, with their later events.
     finished: Vec<(String, VecDeque<v1::Delivery>)>,
+    /// The number of deliveries of this call that wait or run.
+    held: usize,
     revocations: HashMap<String, Revocation>,
     check_due: Instant,
     acks: Vec<u64>,
@@ -103,6 +107,7 @@ impl Window {
             waiting_renewed: now,
             lanes: HashMap::new(),
             finished: Vec::new(),
+            held: 0,
             revocations: HashMap::new(),
             check_due: now,
             acks: Vec::new(),
@@ -135,6 +140,7 @@ impl Window {
         self.phase = Phase::Left;
         self.waiting.clear();
         self.finished.clear();
+        self.held = 0;
         for lane in self.lanes.values_mut() {
             lane.lease = Lease::Disconnected;
             lane.behind.clear();
@@ -162,6 +168,7 @@ impl Window {
 
     pub fn receive(&mut self, delivery: v1::Delivery, now: Instant) {
         self.demand = self.demand.saturating_sub(1);
+        self.held += 1;
         self.waiting.push_back((delivery, now));
     }
 
@@ -173,6 +180,7 @@ impl Window {
     /// Records the result of a handler.
     pub fn finish(&mut self, key: &str, settlement: Settlement, now: Instant) {
         let Some((owned_key, mut lane)) = self.lanes.remove_entry(key) else { return };
+        let is_taken_back = lane.redelivery().is_some();
         self.finished.push((owned_key, take(&mut lane.behind)));
         if lane.lease == Lease::Disconnected {
             return;
@@ -189,6 +197,9 @@ impl Window {
             self.prefetch_pause = lane.running.len();
             self.put_back(lane.running.into(), renewed);
             return;
+        }
+        if !is_taken_back {
+            self.events_left = self.events_left.saturating_sub(lane.running.len());
         }
         self.report(&lane, settlement, now);
         let may_hold_key = is_park && (self.terms.holds_keys || !self.knows_updates);
@@ -272,7 +283,7 @@ impl Window {
         let samples = self.acks_in_a_row.min(HANDLER_SAMPLES);
         self.handler_mean = (self.handler_mean * (samples - 1) + took) / samples;
         self.prefetch_pause = self.prefetch_pause.saturating_sub(1);
-        self.events_left = self.events_left.saturating_sub(lane.running.len());
+        self.held -= lane.running.len();
         if took >= ACK_DELAY {
             self.acks_due = now;
         }
@@ -302,6 +313,7 @@ impl Window {
         for (key, mut behind) in take(&mut self.finished) {
             while behind.front().is_some_and(|next| self.is_revoked(next)) {
                 behind.pop_front();
+                self.held -= 1;
             }
             if self.free_handlers() > 0
                 && let Some(next) = behind.pop_front()
@@ -323,10 +335,11 @@ impl Window {
             if self.handling.batch_max == 1
                 && let Some(lane) = self.lanes.get_mut(key)
             {
-                lane.push(delivery);
+                self.held -= lane.push(delivery);
                 continue;
             }
             if self.is_revoked(&delivery) {
+                self.held -= 1;
                 continue;
             }
             if self.free_handlers() > 0 {

@@ -93,9 +93,7 @@ impl Window {
 
     /// The number of further events that the options allow.
     fn room(&self) -> usize {
-        let in_lanes: usize =
-            self.lanes.values().map(|it| it.running.len() + it.behind.len()).sum();
         let events_max = self.handling.events_max.min(self.events_left);
-        events_max.saturating_sub(in_lanes + self.waiting.len() + self.demand)
+        events_max.saturating_sub(self.held + self.demand)
     }
 }

@@ -52,15 +52,73 @@ fn window_passes_the_shared_cases() {
 
 #[test]
 fn hanging_handler_of_broken_call_is_cancelled() {
-    let Shared { defaults, cases } = read_shared();
-    let case = cases.iter().find(|it| it.name.contains("all its handlers hang")).unwrap();
-    let mut trial = Trial::new(&defaults, case);
+    let mut trial = start_trial("all its handlers hang");
     trial.check("first call", "receive a > add 1, start 1");
     trial.window.disconnect();
     trial.window.connect(&trial.opened, trial.now);
     trial.check("second call", "receive a > extend 2, add 1");
     trial.check("second call", "wait 20000 > extend 2");
     trial.check("second call", "wait 11000 > cancel 1, start 2");
+}
+
+#[test]
+fn ignored_result_does_not_count_towards_limit() {
+    let mut trial = start_trial("higher epoch discards");
+    trial.window.events_left = 2;
+    for step in ["wait 0 > add 2", "receive a > start 1", "receive a' >"] {
+        trial.check("reset", step);
+    }
+    trial.apply(&["ack", "1"]);
+    assert_eq!(trial.window.events_left, 2);
+}
+
+#[test]
+fn demand_follows_the_rate_of_the_handler() {
+    let mut trial = start_trial("fast handlers share");
+    trial.window.handling.events_max = 100;
+    trial.window.advance(trial.now);
+    let mut run_round = |handler_ms| {
+        let demand = trial.window.demand;
+        for _ in 0..demand {
+            trial.receive("a");
+        }
+        while !trial.window.advance(trial.now).is_empty() {
+            trial.now += Duration::from_millis(handler_ms);
+            trial.window.finish("a", Settlement::Ack, trial.now);
+        }
+        demand
+    };
+    assert_eq!([0; 9].map(&mut run_round), [1, 2, 4, 8, 16, 32, 64, 100, 100]);
+    assert_eq!([2; 3].map(&mut run_round), [100, 11, 11]);
+    assert_eq!([500; 3].map(&mut run_round), [11, 1, 1]);
+}
+
+#[test]
+fn short_ack_timeout_shortens_the_wait() {
+    let mut trial = start_trial("fast handlers share");
+    trial.check("update", "update ackTimeoutMs 400 > add 1");
+    for step in ["receive a b > start 1", "wait 51 >", "ack 1 > ack 1, unhandled, end"] {
+        trial.check("wait", step);
+    }
+}
+
+#[test]
+fn failed_keys_are_forgotten_with_their_call() {
+    let Trial { mut window, opened, now, .. } = start_trial("fast handlers share");
+    for key in (0..=REVOKED_KEYS_MAX).map(|key| key.to_string()) {
+        window.receive(v1::Delivery { key: key.clone(), ..Default::default() }, now);
+        window.advance(now);
+        window.finish(&key, Settlement::retry(""), now);
+    }
+    assert_eq!(window.leftover, Leftover::HandedBack);
+    window.connect(&opened, now);
+    assert!(window.revocations.is_empty());
+}
+
+/// Uses the settings of the shared case with these words in its name.
+fn start_trial(words: &str) -> Trial {
+    let Shared { defaults, cases } = read_shared();
+    Trial::new(&defaults, cases.iter().find(|it| it.name.contains(words)).unwrap())
 }
 
 fn read_shared() -> Shared {

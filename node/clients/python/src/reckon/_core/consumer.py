@@ -38,7 +38,7 @@ class Consumer:
     prefetch_pause: int = 0
     is_stand_in: bool = False
     hung_position: int | None = None
-    """The only event whose errors use up retries in a stand-in."""
+    """In a stand-in, all errors for this event use up retries."""
     _stand_in: "_StandIn | None" = None
 
     @property
@@ -95,22 +95,43 @@ class Consumer:
             # A handler also gets this error if it awaits another task that is cancelled.
             if isinstance(error, CancelledError) and is_task_cancelled():
                 raise
+            failure = encode_failure(batch[0].id, error)
             if not isinstance(error, Park | Retry):
                 name, subject = self.request.subscription.name, "the batch from " if len(batch) > 1 else ""
                 log.exception("the handler of %r failed for %s%r, attempt %d", name, subject, first, first.attempt)
-                if self.is_stand_in and batch[0].event.position != self.hung_position:
+                # SQLite, Django, Tk, greenlet and `threading.local` have no common type for this error.
+                needs_thread = "thread" in failure.reason.lower()
+                if self.is_stand_in and needs_thread and batch[0].event.position != self.hung_position:
                     raise _StandInError from error
-            return encode_failure(batch[0].id, error)
+            return failure
         return None
 
     def give_up(self, batch: list[subscriptions_pb2.Delivery], reason: str, prefetch_pause: int) -> None:
         name = self.request.subscription.name
         event = batch[0].event
         log.error(
-            "the handler of %r failed for %s@%d: %s; see extend_for", name, event.stream_id, event.version, reason
+            "the handler of %r failed for %s@%d: %s; see extend_for. If it continues, it runs beside later events of "
+            "its key",
+            name,
+            event.stream_id,
+            event.version,
+            reason,
         )
         if self.runs_inline:
             self._stand_in = _StandIn(self, batch, prefetch_pause)
+
+    def finish_hung(self, delivery: subscriptions_pb2.Delivery, overrun_s: float) -> None:
+        if self._stand_in:
+            self._stand_in.dismiss()
+        if overrun_s > limits.CANCELLATION_GRACE_S:
+            log.warning(
+                "the handler of %r failed to stop for %s@%d: it ran %d ms beyond its cancellation, so its effects may "
+                "be out of order",
+                self.request.subscription.name,
+                delivery.event.stream_id,
+                delivery.event.version,
+                overrun_s * 1000,
+            )
 
     def report_late(self, delivery: subscriptions_pb2.Delivery, took_s: float, ack_timeout_ms: int) -> None:
         log.warning(
@@ -133,7 +154,7 @@ class Consumer:
 
 
 class _StandInError(Exception):
-    """The handler has failed outside the caller's thread, which it may need. That must not park events."""
+    """The handler seems to need the caller's thread. That must not park events."""
 
 
 class _StandIn:
@@ -165,7 +186,7 @@ class _StandIn:
             while True:
                 with suppress(TimeoutError):
                     return await self._dismissal.take(delay_s)
-                log.warning("a handler of %r blocks the caller of consume, so others run in the background", name)
+                log.warning("a handler of %r failed to stop and blocks consume, so others run in the background", name)
                 with suppress(_StandInError):
                     return await self._consumer.run()
                 delay_s = min(2 * delay_s, limits.STAND_IN_DELAY_MAX_S)

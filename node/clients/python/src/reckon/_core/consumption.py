@@ -30,6 +30,9 @@ class Runner(Protocol):
 
     def give_up(self, batch: list[Delivery], reason: str, prefetch_pause: int) -> None: ...
 
+    def finish_hung(self, delivery: Delivery, overrun_s: float) -> None:
+        """A handler has ended this long after `give_up`."""
+
     def report_late(self, delivery: Delivery, took_s: float, ack_timeout_ms: int) -> None: ...
 
 
@@ -40,6 +43,7 @@ class _Job:
     batch: list[Delivery]
     interrupt: Interrupt | None = None
     is_given_up: bool = False
+    hung_s: float | None = None
 
 
 class Consumption:
@@ -104,15 +108,19 @@ class Consumption:
     async def _work(self) -> None:
         """Runs jobs until the last one, or until one is given up."""
         has_threads = isinstance(self._receiver, threading.Thread)
+        job = None
         async with (allow_thread_interrupt if has_threads else allow_task_interrupt)() as interrupt:
             kept = None
             while job := kept or await self._starts.take(None):
                 kept = await self._run_job(job, interrupt)
                 if job.is_given_up:
-                    return
+                    break
                 if kept and not self._window.has_unsent_acks:
                     await self._transport.let_send()
+        if not job:
             self._starts.put(None)
+        elif job.hung_s is not None:
+            self._runner.finish_hung(job.batch[0], self._transport.now_s() - job.hung_s)
 
     async def _run_job(self, job: _Job, interrupt: Interrupt) -> _Job | None:
         """Returns a further job for this worker, which saves a change of thread or task."""
@@ -195,6 +203,7 @@ class Consumption:
         while self._window.hung:
             first, reason = self._window.hung.pop()
             hung = self._release(first)
+            hung.hung_s = self._transport.now_s()
             if self._runner.runs_inline:
                 # No worker is left for this call.
                 self._window.hand_back()

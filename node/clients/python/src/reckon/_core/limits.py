@@ -50,6 +50,10 @@ REASON_ERRORS_MAX = 8
 RETRY_DELAY_MAX_S = 24 * 3600
 # A handler may run for this time beyond the ack timeout.
 EXTEND_DEFAULT_S = 600.0
+# A cancelled handler that runs for longer has overlapped its retry under the default backoff.
+CANCELLATION_GRACE_S = 0.1
+# An update of a subscription begins again after a concurrent one.
+UPDATE_ATTEMPTS_MAX = 10
 # An interrupted handler has this time to return before a stand-in consumes. It doubles after each error there.
 STAND_IN_DELAY_FIRST_S = 1.0
 STAND_IN_DELAY_MAX_S = 30.0

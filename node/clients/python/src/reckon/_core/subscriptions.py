@@ -19,6 +19,7 @@ from reckon.v1.subscriptions_pb2 import (
     ReplayParkedResponse,
     ResetSubscriptionRequest,
     ResetSubscriptionResponse,
+    Subscription,
     SubscriptionRef,
     UpdateSubscriptionRequest,
     UpdateSubscriptionResponse,
@@ -39,7 +40,7 @@ from .calls import Caller
 from .changes import Changes
 from .consumer import Consumer
 from .cursors import OnIncomplete
-from .errors import IncompleteError, invalid
+from .errors import IncompleteError, ReckonError, invalid
 from .events import Delivery
 from .log import log
 from .transport import Stop
@@ -84,19 +85,32 @@ class SubscriptionOperations:
         if any(getattr(answer.subscription.definition, key) for key in cleared):
             request.keep_omitted_settings = False
             answer = await self._caller.call(request, CreateSubscriptionResponse)
+        _report_zeros(name, settings, answer.subscription.definition)
         _report_lack(name, answer.left_out, start)
         return answer
 
     async def update_subscription(self, name: Text, /, **settings: Any) -> UpdateSubscriptionResponse:
-        """Reads the definition, and writes it back with these settings of `create_subscription`."""
-        changes, definition = _define(settings), await self._get_definition(name)
+        """Changes these settings of `create_subscription`, and keeps the others."""
+        changes = _define(settings)
         named = FieldMask(paths=[key for key, value in settings.items() if value is not None])
-        named.MergeMessage(changes, definition, replace_message_field=True)
-        return await self._caller.call(UpdateSubscriptionRequest(definition=definition), UpdateSubscriptionResponse)
+        attempts_left = limits.UPDATE_ATTEMPTS_MAX
+        while True:
+            stored = await self._get_subscription(name)
+            named.MergeMessage(changes, stored.definition, replace_message_field=True)
+            request = UpdateSubscriptionRequest(definition=stored.definition, expected_revision=stored.revision)
+            try:
+                answer = await self._caller.call(request, UpdateSubscriptionResponse)
+            except ReckonError as error:
+                attempts_left -= 1
+                if error.reason != "SUBSCRIPTION_CHANGED" or not attempts_left:
+                    raise
+            else:
+                _report_zeros(name, settings, answer.subscription.definition)
+                return answer
 
     async def reset_subscription(self, name: Text, to: Start) -> ResetSubscriptionResponse:
         """Moves the checkpoint backward or forward. `to` is like `start` of `create_subscription`."""
-        selector = (await self._get_definition(name)).selector if isinstance(to, int) else Selector()
+        selector = (await self._get_subscription(name)).definition.selector if isinstance(to, int) else Selector()
         request = ResetSubscriptionRequest(subscription=_refer(name), to=_encode_subscription_start(to, selector))
         answer = await self._caller.call(request, ResetSubscriptionResponse)
         _report_lack(name, answer.left_out, to)
@@ -187,9 +201,9 @@ class SubscriptionOperations:
         )
         return Changes(self._caller, request, check_text("name", name), stop, on_incomplete)
 
-    async def _get_definition(self, name: Text) -> SubscriptionDefinition:
+    async def _get_subscription(self, name: Text) -> Subscription:
         answer = await self._caller.call(GetSubscriptionRequest(subscription=_refer(name)), GetSubscriptionResponse)
-        return answer.subscription.definition
+        return answer.subscription
 
 
 def _refer(name: Text) -> SubscriptionRef:
@@ -201,6 +215,15 @@ def _define(settings: dict[str, Any], **fields: Any) -> SubscriptionDefinition:
         return SubscriptionDefinition(**fields, **settings)
     except (TypeError, ValueError) as error:
         raise invalid("settings", f"{list(settings)} are invalid: {error}") from None
+
+
+def _report_zeros(name: Text, settings: dict[str, Any], stored: object) -> None:
+    for key, value in settings.items():
+        in_force = getattr(stored, key, None)
+        if isinstance(value, dict):
+            _report_zeros(name, value, in_force)
+        elif value == 0 and in_force:
+            log.warning("%s is 0, which counts as omitted: the subscription %s has %s", key, name, in_force)
 
 
 def _report_lack(name: Text, left_out: LeftOut, start: Start) -> None:

@@ -24,7 +24,7 @@ SUBSCRIPTION_MODE_CATCHING_UP: SubscriptionMode
 SUBSCRIPTION_MODE_LIVE: SubscriptionMode
 
 class Subscription(_message.Message):
-    __slots__ = ("key", "definition", "created_at_us", "updated_at_us", "checkpoint", "parked", "dropped", "consumers", "consumer_statuses")
+    __slots__ = ("key", "definition", "created_at_us", "updated_at_us", "checkpoint", "parked", "dropped", "consumers", "consumer_statuses", "revision")
     KEY_FIELD_NUMBER: _ClassVar[int]
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     CREATED_AT_US_FIELD_NUMBER: _ClassVar[int]
@@ -34,6 +34,7 @@ class Subscription(_message.Message):
     DROPPED_FIELD_NUMBER: _ClassVar[int]
     CONSUMERS_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_STATUSES_FIELD_NUMBER: _ClassVar[int]
+    REVISION_FIELD_NUMBER: _ClassVar[int]
     key: str
     definition: _subscription_pb2.SubscriptionDefinition
     created_at_us: int
@@ -43,7 +44,8 @@ class Subscription(_message.Message):
     dropped: int
     consumers: _containers.RepeatedScalarFieldContainer[str]
     consumer_statuses: _containers.RepeatedCompositeFieldContainer[ConsumerStatus]
-    def __init__(self, key: _Optional[str] = ..., definition: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ..., created_at_us: _Optional[int] = ..., updated_at_us: _Optional[int] = ..., checkpoint: _Optional[_Union[SubscriptionCheckpoint, _Mapping]] = ..., parked: _Optional[int] = ..., dropped: _Optional[int] = ..., consumers: _Optional[_Iterable[str]] = ..., consumer_statuses: _Optional[_Iterable[_Union[ConsumerStatus, _Mapping]]] = ...) -> None: ...
+    revision: int
+    def __init__(self, key: _Optional[str] = ..., definition: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ..., created_at_us: _Optional[int] = ..., updated_at_us: _Optional[int] = ..., checkpoint: _Optional[_Union[SubscriptionCheckpoint, _Mapping]] = ..., parked: _Optional[int] = ..., dropped: _Optional[int] = ..., consumers: _Optional[_Iterable[str]] = ..., consumer_statuses: _Optional[_Iterable[_Union[ConsumerStatus, _Mapping]]] = ..., revision: _Optional[int] = ...) -> None: ...
 
 class ConsumerStatus(_message.Message):
     __slots__ = ("user", "pending_max", "delivered", "in_flight", "connected_ms", "settlement_ms")
@@ -100,10 +102,12 @@ class CreateSubscriptionResponse(_message.Message):
     def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., created: bool = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., doubt: bool = ...) -> None: ...
 
 class UpdateSubscriptionRequest(_message.Message):
-    __slots__ = ("definition",)
+    __slots__ = ("definition", "expected_revision")
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
+    EXPECTED_REVISION_FIELD_NUMBER: _ClassVar[int]
     definition: _subscription_pb2.SubscriptionDefinition
-    def __init__(self, definition: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ...) -> None: ...
+    expected_revision: int
+    def __init__(self, definition: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ..., expected_revision: _Optional[int] = ...) -> None: ...
 
 class UpdateSubscriptionResponse(_message.Message):
     __slots__ = ("subscription", "changed")
