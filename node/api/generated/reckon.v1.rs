@@ -9546,6 +9546,10 @@ pub struct OpenConsumer {
     /// A user name to display. It is not verified.
     #[prost(string, tag = "7")]
     pub user: ::prost::alloc::string::String,
+    /// True: the consumer extends or settles each delivery, so an ack timeout shows that it is frozen. Until its next
+    /// request it then receives no events, and a consumer on standby replaces it. Nodes before version 0.2.5 ignore this.
+    #[prost(bool, tag = "8")]
+    pub extends_timeouts: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Demand {

@@ -134,7 +134,9 @@ func (s *consumer) start(ctx context.Context) (_ func() (*reckonv1.ConsumeRespon
 		return nil, err
 	}
 	name := referTo(s.subscription)
-	first := &reckonv1.OpenConsumer{Subscription: name, Consumer: s.Name, Pull: true, Upcast: s.Upcast, KeyWindow: s.keyWindow}
+	first := &reckonv1.OpenConsumer{
+		Subscription: name, Consumer: s.Name, Pull: true, Upcast: s.Upcast, KeyWindow: s.keyWindow, ExtendsTimeouts: true,
+	}
 	if err := s.stream.Send(&reckonv1.ConsumeRequest{Message: &reckonv1.ConsumeRequest_Open{Open: first}}); err != io.EOF {
 		return s.stream.Recv, err
 	}
@@ -185,6 +187,7 @@ func (s *consumer) run(ctx context.Context, call openCall[*reckonv1.ConsumeRespo
 func (s *consumer) dispatch(ctx context.Context, messages <-chan *reckonv1.ConsumeResponse) (isBroken bool) {
 	ticker := time.NewTicker(s.window.tick)
 	defer ticker.Stop()
+	var ended time.Time
 	var arrived []*reckonv1.Delivery
 	for stop := ctx.Done(); ; {
 		if ctx.Err() != nil {
@@ -209,8 +212,13 @@ func (s *consumer) dispatch(ctx context.Context, messages <-chan *reckonv1.Consu
 		case <-ticker.C:
 		case result := <-s.results:
 			s.finish(ctx, result)
+			if event := result.delivery.Event; messages == nil && time.Since(ended) > cancellationGrace {
+				warnThrottled("a handler outlasted its call, so its event is delivered again; another consumer may have continued its key",
+					slog.String("subscription", s.subscription), "stream", event.GetStreamId(), "version", event.GetVersion())
+			}
 		case message, isOpen := <-messages:
 			if !isOpen {
+				ended = time.Now()
 				messages, isBroken = nil, !s.window.hasLeft
 				s.window.stop()
 			}

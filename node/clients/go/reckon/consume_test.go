@@ -17,7 +17,7 @@ var consume = exchange[reckonv1.ConsumeRequest, reckonv1.ConsumeResponse]
 
 // opening lasts until the first delivery.
 var opening = []string{
-	`> open {subscription {name: "s"} pull: true key_window: 256}`, "opened {}", "> demand {add: 1}", "deliveries {deliveries {id: 1 event {}}}",
+	`> open {subscription {name: "s"} pull: true extends_timeouts: true key_window: 256}`, "opened {}", "> demand {add: 1}", "deliveries {deliveries {id: 1 event {}}}",
 }
 
 func TestShutdownReportsAcksButNoFailures(t *testing.T) {

@@ -88,7 +88,7 @@ func TestEachCallRequestsTheUpcast(t *testing.T) {
 		read(t, nil, request, "header {}", failed),
 		readAll(t, nil, request, "header {next_position: 1}", failed),
 		follow(t, nil, "> upcast: true", "header {}", failed, "caught_up {}"),
-		consume(t, nil, `> open {subscription {name: "s"} pull: true key_window: 256 upcast: true}`, "opened {}", "> demand {add: 1}",
+		consume(t, nil, `> open {subscription {name: "s"} pull: true extends_timeouts: true key_window: 256 upcast: true}`, "opened {}", "> demand {add: 1}",
 			"caught_up {}", "> settle {rest_is_unhandled: true}"),
 		read(t, nil, request+"start_from {at: 0}", "header {}", failed),
 		readAll(t, nil, request+`filter {terms {query {items {tags: "t"}}}}`, "header {next_position: 1}", failed))

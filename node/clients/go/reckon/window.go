@@ -207,13 +207,16 @@ func (w *window) advance(now time.Time) []*reckonv1.Delivery {
 	if len(w.waiting) > 0 {
 		waited = now.Sub(w.waiting[0].at)
 	}
-	if waited > w.waitMax {
+	silence := min(waited, now.Sub(w.waitingRenewed))
+	// A new call would wait for the slowest handler, and no other consumer could take the events.
+	mayWait := w.opened.GetCanExtend() && w.concurrency > 1 && w.definition.GetPoolSize() == 1 && silence < w.ackTimeout/2
+	if waited > w.waitMax && !mayWait {
 		w.handBack()
 	}
 	starts := w.assignWaiting(w.continueLanes(now), now)
 	switch isEnding := w.isStopping || w.isDraining; {
 	case w.hasLeft:
-	case isEnding && len(w.lanes) == 0 || min(waited, now.Sub(w.waitingRenewed)) > w.ackTimeout-w.waitMax:
+	case isEnding && len(w.lanes) == 0 || silence > w.ackTimeout-w.waitMax:
 		w.settle(&reckonv1.Settle{RestIsUnhandled: len(w.lanes) == 0 && !w.hasAbandoned})
 		w.send(nil)
 		w.isStopping, w.hasLeft = true, true

@@ -1506,9 +1506,12 @@ type OpenConsumer struct {
 	// feature level 7.
 	PendingMax uint32 `protobuf:"varint,6,opt,name=pending_max,json=pendingMax,proto3" json:"pending_max,omitempty"`
 	// A user name to display. It is not verified.
-	User          string `protobuf:"bytes,7,opt,name=user,proto3" json:"user,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	User string `protobuf:"bytes,7,opt,name=user,proto3" json:"user,omitempty"`
+	// True: the consumer extends or settles each delivery, so an ack timeout shows that it is frozen. Until its next
+	// request it then receives no events, and a consumer on standby replaces it. Nodes before version 0.2.5 ignore this.
+	ExtendsTimeouts bool `protobuf:"varint,8,opt,name=extends_timeouts,json=extendsTimeouts,proto3" json:"extends_timeouts,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *OpenConsumer) Reset() {
@@ -1588,6 +1591,13 @@ func (x *OpenConsumer) GetUser() string {
 		return x.User
 	}
 	return ""
+}
+
+func (x *OpenConsumer) GetExtendsTimeouts() bool {
+	if x != nil {
+		return x.ExtendsTimeouts
+	}
+	return false
 }
 
 type Demand struct {
@@ -3709,7 +3719,7 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x06demand\x18\x02 \x01(\v2\x11.reckon.v1.DemandH\x00R\x06demand\x12+\n" +
 	"\x06settle\x18\x03 \x01(\v2\x11.reckon.v1.SettleH\x00R\x06settle\x12\x14\n" +
 	"\x04lost\x18\x04 \x01(\bH\x00R\x04lostB\t\n" +
-	"\amessage\"\xea\x01\n" +
+	"\amessage\"\x95\x02\n" +
 	"\fOpenConsumer\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\x12\x1a\n" +
 	"\bconsumer\x18\x02 \x01(\tR\bconsumer\x12\x1d\n" +
@@ -3719,7 +3729,8 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x06upcast\x18\x05 \x01(\bR\x06upcast\x12\x1f\n" +
 	"\vpending_max\x18\x06 \x01(\rR\n" +
 	"pendingMax\x12\x12\n" +
-	"\x04user\x18\a \x01(\tR\x04user\"X\n" +
+	"\x04user\x18\a \x01(\tR\x04user\x12)\n" +
+	"\x10extends_timeouts\x18\b \x01(\bR\x0fextendsTimeouts\"X\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x03add\x18\x01 \x01(\x04H\x00R\x03add\x12\x12\n" +
 	"\x03set\x18\x02 \x01(\x04H\x00R\x03set\x12\x1e\n" +

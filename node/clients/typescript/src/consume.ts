@@ -9,7 +9,7 @@ import { encodeFailure, explain, Park, Retry } from "./failure.js";
 import * as v1 from "./gen/v1.js";
 import { BATCH_EVENTS_DEFAULT, CONCURRENCY_MAX, EXTEND_MS_DEFAULT, PREFETCH_EVENTS_MAX } from "./limits.js";
 import { reopen } from "./retry.js";
-import { warn } from "./warnings.js";
+import { warn, warnThrottled } from "./warnings.js";
 import { chooseKeyWindow, Window } from "./window.js";
 
 export interface Delivery {
@@ -124,6 +124,12 @@ async function run<E extends EventBody>(
         `the handler of ${name} failed to stop for ${event.streamId}@${event.version}: it ran ${overrunMs} ms beyond ` +
           "its cancellation, so its effects may be out of order",
       ),
+    reportDisconnected: ({ event = create(v1.EventSchema) }) =>
+      warnThrottled(
+        `a handler of ${name} outlasted its call, so its event is delivered again; ` +
+          "another consumer may have continued its key",
+        `${event.streamId}@${event.version}`,
+      ),
     reportLate: ({ event = create(v1.EventSchema) }, tookMs, ackTimeoutMs) =>
       warn(
         `the handler of ${name} took ${tookMs} ms for ${event.streamId}@${event.version} and exceeded the ack timeout ` +
@@ -132,7 +138,7 @@ async function run<E extends EventBody>(
       ),
   };
   const subscription = { kind: { case: "name", value: name } } as const;
-  const open = { subscription, consumer, upcast, pull: true, keyWindow: PREFETCH_EVENTS_MAX };
+  const open = { subscription, consumer, upcast, pull: true, extendsTimeouts: true, keyWindow: PREFETCH_EVENTS_MAX };
   const request = { message: { case: "open", value: open } } as const;
   let hasLeft = false;
   let prefetchPause = 0;

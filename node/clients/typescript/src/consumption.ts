@@ -16,6 +16,7 @@ export interface Runner {
   reportHung(delivery: v1.Delivery, error: Error): void;
   /** A handler has ended this long after it was given up. */
   reportOverrun(delivery: v1.Delivery, overrunMs: number): void;
+  reportDisconnected(delivery: v1.Delivery): void;
   reportLate(delivery: v1.Delivery, tookMs: number, ackTimeoutMs: bigint): void;
 }
 
@@ -23,6 +24,7 @@ export interface Runner {
 export class Consumption {
   readonly #running = new Map<Batch, AbortController>();
   readonly #givenUpMs = new WeakMap<Batch, number>();
+  #endedMs = Infinity;
   /** Set when the call has ended. */
   #onDone: (() => void) | undefined;
   /** Set when the last request is sent. It limits the wait for the node's confirmation. */
@@ -55,6 +57,7 @@ export class Consumption {
         this.#advance(false, nowMs);
       }
     } finally {
+      this.#endedMs = performance.now();
       this.window.disconnect();
       clearTimeout(this.#leaving);
       this.call.cancel();
@@ -108,7 +111,9 @@ export class Consumption {
       const failure = await this.runner.handle(batch, cancellation);
       if (!this.#running.delete(batch)) return;
       const nowMs = performance.now();
-      if (this.window.finish(delivery, failure, nowMs))
+      const isLate = this.window.finish(delivery, failure, nowMs);
+      if (nowMs - this.#endedMs > CANCELLATION_GRACE_MS) this.runner.reportDisconnected(delivery);
+      else if (isLate)
         this.runner.reportLate(delivery, Math.round(nowMs - beganMs), this.window.definition.ackTimeoutMs);
     } catch (error) {
       if (!this.#running.delete(batch)) return;

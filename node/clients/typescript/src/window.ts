@@ -181,12 +181,15 @@ export class Window {
       this.#giveUpHanging(nowMs);
     }
     const waitedMs = nowMs - (this.#waiting[0]?.sinceMs ?? nowMs);
-    if (waitedMs > this.#waitMsMax && !this.hasLeft) this.handBack();
+    const silenceMs = Math.min(waitedMs, nowMs - this.#waitingRenewedMs);
+    // A new call would wait for the slowest handler, and no other consumer could take the events.
+    const keepsWaiting = this.opened.canExtend && this.handling.concurrency > 1 && this.definition.poolSize === 1;
+    const mayWait = keepsWaiting && silenceMs < this.#ackTimeoutMs / 2;
+    if (waitedMs > this.#waitMsMax && !mayWait && !this.hasLeft) this.handBack();
     const starts = this.#continueLanes(nowMs);
     this.#assignWaiting(starts, nowMs);
     if (this.hasLeft) return [];
     const isEnding = this.#stopping || this.#draining;
-    const silenceMs = Math.min(waitedMs, nowMs - this.#waitingRenewedMs);
     if ((isEnding && this.#lanes.size === 0) || silenceMs > this.#ackTimeoutMs - this.#waitMsMax) {
       this.#leave();
     } else {

@@ -141,6 +141,7 @@ where
             consumer: self.consumer.options.name.clone(),
             key_window: self.window.terms.key_window,
             pull: true,
+            extends_timeouts: true,
             upcast: self.consumer.upcast,
             ..v1::OpenConsumer::default()
         };

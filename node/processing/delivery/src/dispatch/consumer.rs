@@ -34,6 +34,16 @@ impl Demand {
     }
 }
 
+/// Whether the process of a consumer runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Liveness {
+    /// The consumer may let a delivery time out to get it again.
+    Unknown,
+    Extending,
+    /// It has missed an extension, and has sent no request since.
+    Frozen,
+}
+
 /// A connected consumer.
 #[derive(Debug)]
 pub(super) struct Consumer {
@@ -44,6 +54,7 @@ pub(super) struct Consumer {
     pub pending_max: usize,
     /// Whether the consumer is active; otherwise it is on standby.
     pub served: bool,
+    pub liveness: Liveness,
     /// The positions of its pending events, by delivery id.
     pub in_flight: BTreeMap<u64, u64>,
     /// The next events of the keys that are bound to the consumer, as far as `key_window` allows.
@@ -64,6 +75,7 @@ impl Consumer {
             key_window,
             pending_max: usize::MAX,
             served: false,
+            liveness: Liveness::Unknown,
             in_flight: BTreeMap::new(),
             ready: BTreeSet::new(),
             handles_no_more: false,
@@ -75,7 +87,10 @@ impl Consumer {
 
     /// Whether the consumer may receive another event.
     pub fn wants(&self) -> bool {
-        self.served && self.demand.wants() && self.in_flight.len() < self.pending_max
+        self.served
+            && self.liveness != Liveness::Frozen
+            && self.demand.wants()
+            && self.in_flight.len() < self.pending_max
     }
 
     /// Records the delivery of the event at a position, and returns the id of the delivery.

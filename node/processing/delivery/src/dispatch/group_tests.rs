@@ -162,3 +162,28 @@ fn unanswered_timeouts_hide_no_later_hanging_handler() {
     dispatch.extend(ConsumerId(1), 3, 210);
     assert_eq!(dispatch.counters().processed_at_ms, None);
 }
+
+#[test]
+fn frozen_consumer_gets_no_retries() {
+    let mut dispatch = dispatch(None, 1);
+    dispatch.set_settings(Settings { pool_size: 1, ..dispatch.settings().clone() });
+    dispatch.expect_extensions(ConsumerId(1));
+    deliver(&mut dispatch, "a", 0);
+    assert_eq!(deliver(&mut dispatch, "b", TIMEOUT_MS), "");
+    join(&mut dispatch, 2);
+    assert_eq!(deliver(&mut dispatch, "", TIMEOUT_MS), "0>2 1>2");
+    assert!(dispatch.record_request(ConsumerId(1)));
+    assert_eq!(deliver(&mut dispatch, "c", TIMEOUT_MS), "2>1");
+}
+
+#[test]
+fn slow_handler_after_quick_failure_is_progress() {
+    let mut dispatch = dispatch(None, 1);
+    deliver(&mut dispatch, "abc", 0);
+    let retry = || Settlement::Retry { reason: String::new(), after_ms: None };
+    dispatch.settle(ConsumerId(1), 1, retry(), 1);
+    dispatch.extend(ConsumerId(1), 2, 50);
+    dispatch.settle(ConsumerId(1), 2, retry(), 60);
+    dispatch.extend(ConsumerId(1), 3, 70);
+    assert_eq!(dispatch.counters().processed_at_ms, Some(50));
+}

@@ -36,7 +36,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
 use std::sync::Arc;
 
-use consumer::Consumer;
+use consumer::{Consumer, Liveness};
 pub use consumer::{ConsumerId, Demand};
 use foldhash::quality::RandomState;
 pub use hand_out::Delivery;
@@ -81,6 +81,8 @@ struct Entry<E> {
     failures: u32,
     /// The number of consumers that were lost while the event was pending at them.
     losses: u32,
+    /// A delivery was extended or has timed out.
+    is_slow: bool,
     deliveries: u32,
     /// The deliveries, except those that were taken back while they waited behind another event of the key.
     attempts: u32,
@@ -133,7 +135,7 @@ pub struct Dispatch<E> {
     dropping: bool,
     replayed: BTreeSet<u64>,
     counters: Counters,
-    /// No event was processed or parked since the last retry or timeout.
+    /// No event was processed or parked since the last slow or repeated failure.
     has_failed_last: bool,
     /// The number of events that were finished since the last report.
     finished: u64,
@@ -376,6 +378,7 @@ impl<E: Clone> Dispatch<E> {
             event,
             failures,
             losses: 0,
+            is_slow: false,
             deliveries: failures,
             attempts: failures,
             replayed,
@@ -509,7 +512,9 @@ impl<E: Clone> Dispatch<E> {
 
     /// Makes the consumers that connected first the active ones.
     fn choose_served(&mut self) {
-        for (index, consumer) in self.consumers.values_mut().enumerate() {
+        let mut consumers: Vec<_> = self.consumers.values_mut().collect();
+        consumers.sort_by_key(|consumer| consumer.liveness == Liveness::Frozen);
+        for (index, consumer) in consumers.into_iter().enumerate() {
             consumer.served = index < self.settings.pool_size;
         }
         let is_pinned = self.settings.group.is_some_and(GroupStrategy::is_pinned);

@@ -80,6 +80,7 @@ impl<E: Clone> Dispatch<E> {
             && let Some(lane) = self.lanes.get_mut(&entry.key)
         {
             entry.leased_ms = now_ms;
+            entry.is_slow = true;
             lane.restart_timeout(now_ms);
             // A slow handler is no stall, unless it keeps failing. Events behind a hanging one are extended too.
             if !self.has_failed_last && !consumer.overdue.contains(&entry.key) {
@@ -137,7 +138,7 @@ impl<E: Clone> Dispatch<E> {
         now_ms: u64,
     ) {
         let Some(entry) = self.entries.get_mut(&position) else { return };
-        self.has_failed_last = true;
+        self.has_failed_last |= entry.is_slow || entry.failures > 0;
         entry.failures += 1;
         entry.record_failure(&reason, now_ms);
         let failures = entry.failures;

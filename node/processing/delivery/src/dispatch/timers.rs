@@ -3,7 +3,8 @@
 use std::cmp::Reverse;
 use std::sync::Arc;
 
-use super::Dispatch;
+use super::consumer::Liveness;
+use super::{ConsumerId, Dispatch};
 
 impl<E: Clone> Dispatch<E> {
     /// Handles all retries and timeouts that are due.
@@ -47,10 +48,34 @@ impl<E: Clone> Dispatch<E> {
                 && let Some(consumer) = self.consumers.get_mut(&holder)
             {
                 consumer.overdue.insert(key, id, self.settings.max_in_flight);
+                if consumer.liveness == Liveness::Extending {
+                    consumer.liveness = Liveness::Frozen;
+                    self.choose_served();
+                }
+            }
+            if let Some(entry) = self.entries.get_mut(&position) {
+                entry.is_slow = true;
             }
             let reason = format!("not settled within {timeout_ms} ms");
             self.retry_or_park(position, reason, None, now_ms);
         }
+    }
+
+    /// From now on, an ack timeout shows that the consumer is frozen.
+    pub fn expect_extensions(&mut self, id: ConsumerId) {
+        if let Some(consumer) = self.consumers.get_mut(&id) {
+            consumer.liveness = Liveness::Extending;
+        }
+    }
+
+    /// Notes that a consumer runs. Returns whether it was frozen.
+    pub fn record_request(&mut self, id: ConsumerId) -> bool {
+        let was_frozen = self.consumers.get(&id).is_some_and(|it| it.liveness == Liveness::Frozen);
+        if was_frozen {
+            self.expect_extensions(id);
+            self.choose_served();
+        }
+        was_frozen
     }
 
     /// The time of the next retry or timeout; `None` if there is none.

@@ -15,6 +15,11 @@ use crate::dispatch::{Demand, Settlement};
 
 impl Emitter {
     pub(super) async fn handle_order(&mut self, order: Order) -> Result<(), End> {
+        if let Order::Demand(id, _) | Order::Settle(id, _) = &order
+            && self.dispatch.record_request(*id)
+        {
+            self.send_roles();
+        }
         match order {
             Order::Attach { consumer, answer } => {
                 let attached = self.attach(consumer);
@@ -56,6 +61,9 @@ impl Emitter {
         let id = ConsumerId(self.last_consumer);
         self.dispatch.attach(id, consumer.demand, consumer.key_window);
         self.dispatch.limit_pending(id, consumer.pending_max);
+        if consumer.extends_timeouts {
+            self.dispatch.expect_extensions(id);
+        }
         let (messages, receiver) = mpsc::unbounded_channel();
         let standby = !self.dispatch.is_served(id);
         let channel = ConsumerChannel {
@@ -67,6 +75,8 @@ impl Emitter {
             caught_up_sent: false,
         };
         self.channels.insert(id, channel);
+        // It may have replaced a frozen consumer.
+        self.send_roles();
         Attached { id, standby, messages: receiver }
     }
 

@@ -178,12 +178,17 @@ impl Emitter {
 
     async fn run_until_end(&mut self) -> End {
         loop {
-            self.dispatch.tick(self.now_ms());
             for _ in 0..limits::CONSUMER_ORDERS_MAX {
                 let Ok(order) = self.orders.try_recv() else { break };
                 if let Err(end) = self.handle_order(order).await {
                     return end;
                 }
+            }
+            // The orders come first: an extension that has waited in their queue prevents a timeout.
+            let timed_out = self.dispatch.counters().timed_out;
+            self.dispatch.tick(self.now_ms());
+            if self.dispatch.counters().timed_out != timed_out {
+                self.send_roles();
             }
             let read = match self.read_more().await {
                 Ok(read) => read,

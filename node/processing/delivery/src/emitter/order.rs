@@ -44,6 +44,7 @@ pub struct NewConsumer {
     pub demand: Demand,
     pub key_window: usize,
     pub pending_max: usize,
+    pub extends_timeouts: bool,
 }
 
 /// A consumer that is connected.

@@ -144,6 +144,7 @@ impl SubscriptionsService {
                 user: open.user.clone(),
                 demand: if open.pull { Demand::Events(0) } else { Demand::Unlimited },
                 key_window: open.key_window as usize,
+                extends_timeouts: open.extends_timeouts,
                 pending_max: if open.pending_max == 0 {
                     usize::MAX
                 } else {

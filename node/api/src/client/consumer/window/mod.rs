@@ -259,12 +259,13 @@ impl Window {
             self.stop();
         }
         let waited = self.waiting.front().map_or(Duration::ZERO, |(_, since)| now - *since);
-        if waited > self.terms.wait_max {
+        let silence = waited.min(now - self.waiting_renewed);
+        let may_wait = self.keeps_waiting() && silence < self.terms.ack_timeout / 2;
+        if waited > self.terms.wait_max && !may_wait {
             self.hand_back();
         }
         let mut starts = self.continue_lanes(now);
         self.assign_waiting(&mut starts, now);
-        let silence = waited.min(now - self.waiting_renewed);
         let is_idle = self.phase != Phase::Open && self.lanes.is_empty();
         if is_idle || silence + self.terms.wait_max > self.terms.ack_timeout {
             self.leave();
@@ -361,6 +362,11 @@ impl Window {
         for delivery in deliveries.into_iter().rev() {
             self.waiting.push_front((delivery, since));
         }
+    }
+
+    /// A new call would wait for the slowest handler, and no other consumer could take the events.
+    fn keeps_waiting(&self) -> bool {
+        self.can_extend && self.handling.concurrency > 1 && self.terms.pool_size == 1
     }
 
     fn free_handlers(&self) -> usize {

@@ -27,6 +27,7 @@ pub struct Terms {
     pub prefetch_max: usize,
     pub key_window: u32,
     pub holds_keys: bool,
+    pub pool_size: u32,
 }
 
 impl Terms {
@@ -47,6 +48,7 @@ impl Terms {
             prefetch_max: if prefetches { share.saturating_sub(handling.concurrency) } else { 0 },
             key_window: choose_key_window(definition, handling),
             holds_keys: definition.hold_key,
+            pool_size: definition.pool_size,
         }
     }
 }

@@ -15,7 +15,7 @@ from .consumption import Consumption
 from .errors import ReckonError
 from .events import Delivery, report_upcast
 from .failures import Failure, Park, Retry, encode_failure
-from .log import log
+from .log import log, warn_throttled
 from .transport import Mailbox, Stop, is_task_cancelled
 from .window import Handling, Window, choose_key_window
 
@@ -50,6 +50,7 @@ class Consumer:
         # The first call gives up after the timeout, so that a wrong address does not look like an idle store.
         has_begun = False
         self.request.key_window = limits.PREFETCH_EVENTS_MAX
+        self.request.extends_timeouts = True
         while not is_set(self.stop):
             try:
                 open_call = self.caller.reopen if has_begun else self.caller.open
@@ -132,6 +133,13 @@ class Consumer:
                 delivery.event.version,
                 overrun_s * 1000,
             )
+
+    def report_disconnected(self, delivery: subscriptions_pb2.Delivery) -> None:
+        warn_throttled(
+            f"a handler of {self.request.subscription.name!r} outlasted its call, so its event is delivered again; "
+            "another consumer may have continued its key",
+            f"{delivery.event.stream_id}@{delivery.event.version}",
+        )
 
     def report_late(self, delivery: subscriptions_pb2.Delivery, took_s: float, ack_timeout_ms: int) -> None:
         log.warning(

@@ -33,6 +33,8 @@ class Runner(Protocol):
     def finish_hung(self, delivery: Delivery, overrun_s: float) -> None:
         """A handler has ended this long after `give_up`."""
 
+    def report_disconnected(self, delivery: Delivery) -> None: ...
+
     def report_late(self, delivery: Delivery, took_s: float, ack_timeout_ms: int) -> None: ...
 
 
@@ -67,6 +69,7 @@ class Consumption:
         self._end: Mailbox[Exception | None] = self._transport.open_mailbox()
         self._fatal: BaseException | None = None
         self._is_over = False
+        self._ended_s = float("inf")
 
     async def run(self) -> None:
         """Returns when all handlers have ended or are given up, and the store has their results."""
@@ -146,6 +149,8 @@ class Consumption:
             del self._jobs[first.id]
             if self._window.finish(first, failure, now_s := self._transport.now_s()):
                 self._runner.report_late(first, now_s - began_s, self._window.definition.ack_timeout_ms)
+            elif now_s - self._ended_s > limits.CANCELLATION_GRACE_S:
+                self._runner.report_disconnected(first)
             return self._advance(keeps_job=True)
 
     def _abandon(self, job: _Job) -> None:
@@ -174,6 +179,7 @@ class Consumption:
         except Exception as error:  # noqa: BLE001 - `run` raises it after the running handlers
             end = error
         finally:
+            self._ended_s = self._transport.now_s()
             self._end.put(end)
             with self._lock:
                 self._window.stop()

@@ -174,12 +174,12 @@ class Window:
             self._check_due_s = now_s + self._wait_max_s
             self._give_up_hanging(now_s)
         waited_s = now_s - self._waiting[0][1] if self._waiting else 0
-        if waited_s > self._wait_max_s:
+        silence_s = min(waited_s, now_s - self._waiting_renewed_s)
+        if waited_s > self._wait_max_s and not (self._keeps_waiting() and silence_s < self._ack_timeout_s / 2):
             self.hand_back()
         starts = self._continue_lanes(now_s)
         self._assign_waiting(starts, now_s)
         is_ending = self._is_stopping or self._is_draining
-        silence_s = min(waited_s, now_s - self._waiting_renewed_s)
         if (is_ending and not self._lanes) or silence_s > self._ack_timeout_s - self._wait_max_s:
             self.leave()
         if not self.has_left:
@@ -255,6 +255,10 @@ class Window:
                 elif not starts or not self._join_batch(starts[0], delivery):
                     return
             self._waiting.popleft()
+
+    def _keeps_waiting(self) -> bool:
+        """A new call would wait for the slowest handler, and no other consumer could take the events."""
+        return self._opened.can_extend and self._concurrency > 1 and self.definition.pool_size == 1
 
     def _batch_size(self) -> int:
         return 1 if self.prefetch_pause else self._batch_max

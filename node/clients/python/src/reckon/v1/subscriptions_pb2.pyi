@@ -230,7 +230,7 @@ class ConsumeRequest(_message.Message):
     def __init__(self, open: _Optional[_Union[OpenConsumer, _Mapping]] = ..., demand: _Optional[_Union[Demand, _Mapping]] = ..., settle: _Optional[_Union[Settle, _Mapping]] = ..., lost: bool = ...) -> None: ...
 
 class OpenConsumer(_message.Message):
-    __slots__ = ("subscription", "consumer", "key_window", "pull", "upcast", "pending_max", "user")
+    __slots__ = ("subscription", "consumer", "key_window", "pull", "upcast", "pending_max", "user", "extends_timeouts")
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
     KEY_WINDOW_FIELD_NUMBER: _ClassVar[int]
@@ -238,6 +238,7 @@ class OpenConsumer(_message.Message):
     UPCAST_FIELD_NUMBER: _ClassVar[int]
     PENDING_MAX_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
+    EXTENDS_TIMEOUTS_FIELD_NUMBER: _ClassVar[int]
     subscription: SubscriptionRef
     consumer: str
     key_window: int
@@ -245,7 +246,8 @@ class OpenConsumer(_message.Message):
     upcast: bool
     pending_max: int
     user: str
-    def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., consumer: _Optional[str] = ..., key_window: _Optional[int] = ..., pull: bool = ..., upcast: bool = ..., pending_max: _Optional[int] = ..., user: _Optional[str] = ...) -> None: ...
+    extends_timeouts: bool
+    def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., consumer: _Optional[str] = ..., key_window: _Optional[int] = ..., pull: bool = ..., upcast: bool = ..., pending_max: _Optional[int] = ..., user: _Optional[str] = ..., extends_timeouts: bool = ...) -> None: ...
 
 class Demand(_message.Message):
     __slots__ = ("add", "set", "unlimited")
