@@ -13,6 +13,8 @@ pub const PREFETCH_PAUSE_EVENTS: usize = 1000;
 pub const HANDLER_SAMPLES: u32 = 16;
 /// The acks of faster handlers share a message.
 pub const ACK_DELAY: Duration = Duration::from_millis(5);
+/// A handler that outlasts its call by more may have overlapped the redelivery.
+pub const OVERRUN_GRACE: Duration = Duration::from_millis(100);
 /// The longest time between two checks of the deadlines.
 pub const TICK_MAX: Duration = Duration::from_millis(100);
 /// A consumer remembers this many keys with a failed event. Then it opens a new call.

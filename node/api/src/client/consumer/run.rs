@@ -11,6 +11,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use tokio::time::{Duration, Instant, sleep, timeout};
 
 use super::consumption::{Consumed, Consumption, Received};
+use super::limits::OVERRUN_GRACE;
 use super::settlement::Settlement;
 use super::window::{Handling, Leftover, Request, Window, key_of};
 use super::{Consumer, Progress};
@@ -40,6 +41,8 @@ pub(super) struct Run<M, W> {
     work: M,
     window: Window,
     call: Option<Consumption>,
+    /// When a call last broke.
+    broke: Option<Instant>,
     running: FuturesUnordered<Abortable<W>>,
     cancellations: HashMap<String, AbortHandle>,
     /// The caller or a handler has stopped the consumer.
@@ -66,6 +69,7 @@ where
         Self {
             window: Window::new(handling, limit, Instant::now()),
             call: None,
+            broke: None,
             running: FuturesUnordered::new(),
             cancellations: HashMap::new(),
             is_stopped: false,
@@ -229,27 +233,28 @@ where
         }
         let tick = self.window.terms.tick;
         tokio::select! {
-            biased;
-            message = receive(self.call.as_mut()) => match message {
-                Ok(Some(received)) => self.handle_message(received),
-                end => {
-                    self.call = None;
-                    self.window.disconnect();
-                    end?;
-                }
-            },
-            Some(done) = self.running.next() => {
-                let mut next = Some(done);
-                while let Some(done) = next {
-                    if let Ok(done) = done {
-                        self.record_result(done);
+                    biased;
+                    message = receive(self.call.as_mut()) => match message {
+                        Ok(Some(received)) => self.handle_message(received),
+                        end => {
+                            self.call = None;
+        self.broke = Some(Instant::now());
+                            self.window.disconnect();
+                            end?;
+                        }
+                    },
+                    Some(done) = self.running.next() => {
+                        let mut next = Some(done);
+                        while let Some(done) = next {
+                            if let Ok(done) = done {
+                                self.record_result(done);
+                            }
+                            next = self.running.next().now_or_never().flatten();
+                        }
                     }
-                    next = self.running.next().now_or_never().flatten();
+                    // The block creates no timer if a handler ends at once.
+                    () = async { sleep(tick).await } => {}
                 }
-            }
-            // The block creates no timer if a handler ends at once.
-            () = async { sleep(tick).await } => {}
-        }
         Ok(())
     }
 
@@ -264,7 +269,14 @@ where
             let delivery = Box::new(self.window.batch_of(&key)[0].clone());
             (self.consumer.observe)(Progress::Failed { delivery, reason: reason.clone() });
         }
-        self.window.finish(&key, settlement, Instant::now());
+        let now = Instant::now();
+        if self.broke.is_some_and(|broke| now - broke > OVERRUN_GRACE)
+            && self.window.is_disconnected(&key)
+        {
+            let delivery = Box::new(self.window.batch_of(&key)[0].clone());
+            (self.consumer.observe)(Progress::Outlasted(delivery));
+        }
+        self.window.finish(&key, settlement, now);
     }
 
     fn handle_message(&mut self, received: Received) {

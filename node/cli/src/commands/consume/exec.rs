@@ -9,6 +9,7 @@ use reckon_api::v1;
 use rustix::process::{Pid, Signal, kill_process_group};
 use tokio::io::AsyncWriteExt as _;
 use tokio::process::{Child, Command};
+use tokio::signal::unix::{SignalKind, signal};
 
 use crate::event_json::Printed;
 use crate::process::TRACE_VARIABLE;
@@ -94,6 +95,24 @@ impl Exec {
     }
 }
 
+/// Completes at SIGHUP, which does not reach the process groups of the commands. Under `nohup` it never completes.
+pub async fn wait_for_hangup() {
+    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
+    if is_hangup_fatal(&status)
+        && let Ok(mut hangups) = signal(SignalKind::hangup())
+    {
+        hangups.recv().await;
+    } else {
+        std::future::pending::<()>().await;
+    }
+}
+
+/// SIGHUP is the lowest bit of the ignored signals.
+fn is_hangup_fatal(process_status: &str) -> bool {
+    let ignored = process_status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    ignored.is_some_and(|mask| u64::from_str_radix(mask.trim(), 16).is_ok_and(|it| it & 1 == 0))
+}
+
 /// A command with its own children. If it is dropped while the command runs, all are killed.
 struct ProcessGroup(Child);
 
@@ -109,6 +128,12 @@ impl Drop for ProcessGroup {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn ignored_hangup_stays_ignored() {
+        let statuses = ["Pid:\t1\nSigIgn:\t0000000000001000", "SigIgn:\t0000000000001001", ""];
+        assert_eq!(statuses.map(is_hangup_fatal), [true, false, false]);
+    }
 
     async fn ran(script: &str) -> Settlement {
         let words = ["sh", "-c", script].map(OsString::from).to_vec();

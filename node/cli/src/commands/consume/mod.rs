@@ -99,6 +99,7 @@ impl Consume {
                     Some(give_up) => drop(give_up.send(error)),
                     None => print_wait(&error),
                 },
+                Progress::Outlasted(delivery) => print_notice(&describe_overrun(*delivery)),
                 Progress::Hung { delivery, reason } => {
                     let retry = Settlement::retry(format!("{reason} (see --extend-for)"));
                     print_notice(&describe_failure(&delivery, &retry).unwrap_or(reason));
@@ -129,6 +130,7 @@ impl Consume {
         let shutdown = async {
             tokio::select! {
                 () = termination_signal => {}
+                () = exec::wait_for_hangup(), if exec.is_some() => {}
                 Ok(error) = never_opened => drop(first_failure.replace(Some(error.into()))),
             }
         };
@@ -148,6 +150,14 @@ impl Consume {
             None => Ok(ended?),
         }
     }
+}
+
+fn describe_overrun(delivery: v1::Delivery) -> String {
+    let v1::Event { stream_id, version, .. } = delivery.event.unwrap_or_default();
+    format!(
+        "{stream_id}@{version}: the command outlasted its connection, so the event is delivered again; another consumer \
+         may have continued its key"
+    )
 }
 
 /// A notice about an event that the command did not handle.

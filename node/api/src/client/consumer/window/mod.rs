@@ -177,6 +177,11 @@ impl Window {
         &self.lanes[key].running
     }
 
+    /// Whether the call of this key's handler has ended.
+    pub fn is_disconnected(&self, key: &str) -> bool {
+        self.lanes[key].lease == Lease::Disconnected
+    }
+
     /// Records the result of a handler.
     pub fn finish(&mut self, key: &str, settlement: Settlement, now: Instant) {
         let Some((owned_key, mut lane)) = self.lanes.remove_entry(key) else { return };
