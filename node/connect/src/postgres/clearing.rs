@@ -247,7 +247,7 @@ async fn clear(
     }
     client.batch_execute("CLOSE slices").await?;
     if has_rows {
-        database.run_script("SELECT {schema}.reckon_verify(true)").await?;
+        database.run_script("SELECT {schema}.reckon_verify(true, true)").await?;
     }
     Ok(find_readable(database, key_ids).await?.is_empty())
 }

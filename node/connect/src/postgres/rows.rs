@@ -1,5 +1,6 @@
 //! Inserts and deletes the rows of events.
 
+use std::cell::Cell;
 use std::collections::HashSet;
 use std::mem::{discriminant, take};
 use std::pin::pin;
@@ -28,6 +29,8 @@ pub struct Rows<'a> {
     /// `None`: the table has neither triggers nor rules, so each statement has its effect.
     effects: Option<Effects>,
     has_removals: bool,
+    /// A deleted row had an encryption key, so a later erasure can concern what was derived from it.
+    has_deleted_keys: Cell<bool>,
 }
 
 impl<'a> Rows<'a> {
@@ -51,6 +54,7 @@ impl<'a> Rows<'a> {
             has_rules,
             effects: (has_triggers || has_rules).then(Effects::default),
             has_removals: false,
+            has_deleted_keys: Cell::new(false),
         })
     }
 
@@ -60,8 +64,9 @@ impl<'a> Rows<'a> {
             effects.verify(self.database).await?;
         }
         if self.has_removals {
-            let verify = "SELECT {schema}.reckon_verify(false)";
-            self.database.run_script(verify).await.map_err(without_data)?;
+            let has_keys = self.has_deleted_keys.get();
+            let verify = format!("SELECT {{schema}}.reckon_verify(false, {has_keys})");
+            self.database.run_script(&verify).await.map_err(without_data)?;
         }
         Ok(())
     }
@@ -204,19 +209,23 @@ impl<'a> Rows<'a> {
         // Only triggers can observe the order.
         let statement = if self.effects.is_some() {
             format!(
-                "SELECT {schema}.reckon_delete('{schema}.events', ARRAY(SELECT position FROM {schema}.events WHERE {is_removed}))
-                 FROM {listed}"
-        )
-        } else {
-            format!("DELETE FROM {schema}.events USING {listed} WHERE {is_removed}")
-        };
-        client
-            .execute_typed(
-                &statement,
-                &[(&streams, Type::TEXT_ARRAY), (&versions, Type::INT8_ARRAY)],
+                "SELECT has_keys, {schema}.reckon_delete('{schema}.events', positions) FROM {listed}, LATERAL (
+                   SELECT count(key_id) > 0 AS has_keys, coalesce(array_agg(position), '{{}}') AS positions
+                   FROM {schema}.events WHERE {is_removed}) AS found"
             )
-            .await
-            .map(drop)
+        } else {
+            format!(
+                "WITH deleted AS (DELETE FROM {schema}.events USING {listed} WHERE {is_removed} RETURNING key_id)
+                 SELECT count(key_id) > 0 AS has_keys FROM deleted"
+            )
+        };
+        let parameters = [(&streams as _, Type::TEXT_ARRAY), (&versions as _, Type::INT8_ARRAY)];
+        for row in client.query_typed(&statement, &parameters).await? {
+            if row.try_get("has_keys")? {
+                self.has_deleted_keys.set(true);
+            }
+        }
+        Ok(())
     }
 }
 

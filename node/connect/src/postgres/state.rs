@@ -17,7 +17,7 @@ pub struct SchemaState {
     pub abandoned_tables: Option<String>,
     /// The tables whose policies can hide rows from the triggers.
     pub restricted_tables: Option<String>,
-    /// The materialized views that have had no refresh since an erasure.
+    /// The materialized views that have had no refresh since an erasure. An older one may be the source of a newer one.
     pub outdated_views: Option<String>,
     pub is_loaded_twice: bool,
 }
@@ -51,7 +51,7 @@ const READ: &str = "
       EXISTS (SELECT FROM pg_class WHERE relrowsecurity AND relnamespace = to_regnamespace('{schema}')
               AND row_security_active(oid)) AS has_policies
     FROM {schema}.reckon_state, {schema}.checkpoint c,
-      (SELECT string_agg(name, ', ' ORDER BY name) AS outdated_views FROM {schema}.reckon_copies()
+      (SELECT string_agg(name, ', ' ORDER BY id) AS outdated_views FROM {schema}.reckon_copies()
        WHERE is_view AND (is_outdated OR keeps_samples)) AS views
     LIMIT 1";
 

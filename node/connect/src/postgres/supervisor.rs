@@ -30,8 +30,8 @@ impl Sink<'_> {
         self.status.set_problem(Part::Policies, hidden);
         let outdated = state.outdated_views.as_ref().map(|views| {
             Cause::ViewOutdated.with(format!(
-                "erased data may still be in {views}; run REFRESH MATERIALIZED VIEW for each, and create an \
-                 empty one again: it keeps its statistics"
+                "erased data may still be in {views}; run REFRESH MATERIALIZED VIEW for each in this order, and \
+                 create an empty one again: it keeps its statistics"
             ))
         });
         self.status.set_problem(Part::Views, outdated);

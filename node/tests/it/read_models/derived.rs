@@ -46,8 +46,10 @@ async fn copies_elsewhere_are_analyzed_or_named() {
     fixture.reckon("stream delete user-1 --yes");
     assert!(!fixture.read_log("all").await.contains("ViewOutdated"));
     assert_eq!(database.query(SAMPLED).await, "copied names");
-    for (stream, manner) in [("user-1", "CONCURRENTLY"), ("user-2", "")] {
+    for (stream, right, manner) in [("user-1", "SELECT", "CONCURRENTLY"), ("user-2", "ALL", "")] {
         fixture.reckon(&format!("erase --stream {stream} --yes"));
+        assert!(fixture.read_log("all").await.contains("may still be in public.copied"));
+        database.query(&format!("GRANT {right} ON copied TO PUBLIC")).await;
         assert!(fixture.read_log("all").await.contains("may still be in public.copied"));
         database.query(&format!("REFRESH MATERIALIZED VIEW {manner} copied")).await;
         assert!(!fixture.read_log("all").await.contains("ViewOutdated"));
@@ -55,4 +57,46 @@ async fn copies_elsewhere_are_analyzed_or_named() {
     }
     fixture.write("setup.sql", "SELECT 1");
     assert!(fixture.read_log("all --rebuild").await.contains("has filled public.names"));
+}
+
+#[tokio::test]
+async fn removal_without_keys_outdates_no_view() {
+    let Some(fixture) = start_filled().await else { return };
+    append(&fixture.store.connect(), &["plain"], &[event("1")]).await;
+    fixture.reckon("subscription create plain --stream plain");
+    fixture.database.query("DROP SCHEMA model CASCADE").await;
+    fixture.catch_up("plain").await.unwrap();
+    fixture.database.query("CREATE MATERIALIZED VIEW copied AS TABLE names").await;
+    fixture.reckon("stream delete plain --yes");
+    fixture.catch_up("plain").await.unwrap();
+    fixture.reckon("erase --stream user-1 --yes");
+    assert!(!fixture.read_log("plain").await.contains("ViewOutdated"));
+}
+
+#[tokio::test]
+async fn cascade_passes_row_security() {
+    let Some(fixture) = start_filled().await else { return };
+    let database = &fixture.database;
+    database
+        .query(
+            "ALTER TABLE names ADD PRIMARY KEY (stream);
+             CREATE TABLE notes (stream text REFERENCES names ON DELETE CASCADE);
+             INSERT INTO notes SELECT stream FROM names;
+             ALTER TABLE notes ENABLE ROW LEVEL SECURITY, FORCE ROW LEVEL SECURITY",
+        )
+        .await;
+    fixture.reckon("stream delete user-2 --yes");
+    fixture.catch_up("all").await.unwrap();
+    database.query("ALTER TABLE notes DISABLE ROW LEVEL SECURITY").await;
+    assert_eq!(database.query("SELECT count(*) FROM notes").await, "2");
+}
+
+#[tokio::test]
+async fn table_of_both_setups_is_not_abandoned() {
+    let setup = trigger("clear", "UPDATE", "UPDATE public.names SET name = NULL");
+    let Some(fixture) = Fixture::start(1, &setup).await else { return };
+    fixture.database.query("CREATE TABLE public.names (name text)").await;
+    fixture.catch_up("all").await.unwrap();
+    fixture.write("setup.sql", &format!("{setup} -- changed"));
+    assert!(!fixture.read_log("all --rebuild").await.contains("TableAbandoned"));
 }

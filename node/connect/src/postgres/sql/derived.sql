@@ -22,6 +22,17 @@ BEGIN
       AND NOT (relnamespace = '{schema}'::regnamespace AND relname ~ '^(checkpoint|erased_keys|reckon_.*)$');
 END $$;
 
+-- Whether only a foreign key has used a table. Its checks and cascades ignore row security.
+CREATE FUNCTION {schema}.reckon_is_only_referenced(relation oid, written oid[]) RETURNS boolean STABLE LANGUAGE sql AS $$
+    SELECT EXISTS (SELECT FROM pg_constraint WHERE contype = 'f'
+                     AND (conrelid = relation AND confrelid = ANY(written) OR confrelid = relation AND conrelid = ANY(written)))
+      AND NOT EXISTS (SELECT FROM pg_depend WHERE refclassid = 'pg_class'::regclass AND refobjid = relation
+                        AND classid IN ('pg_rewrite'::regclass, 'pg_proc'::regclass))
+      AND NOT EXISTS (SELECT FROM pg_proc, pg_class c, regexp_split_to_table(lower(prosrc), '\W+') AS word
+                      WHERE c.oid = relation AND pronamespace NOT IN ('pg_catalog'::regnamespace, 'information_schema'::regnamespace)
+                        AND NOT proname ^@ 'reckon_' AND (word = lower(relname) OR relname ~ '\W'))
+$$;
+
 -- The tables among `used` whose policies can hide rows from the triggers and rules of the tables `written`.
 CREATE FUNCTION {schema}.reckon_hidden(used oid[], written oid[], with_inserts boolean) RETURNS text[] LANGUAGE plpgsql AS $$
 BEGIN
@@ -38,6 +49,7 @@ BEGIN
                         ('d', t.oid = ANY(written) AND has_table_privilege(r.oid, t.oid, 'DELETE'))) AS c (command, is_possible)
         WHERE t.oid = ANY(used) AND relrowsecurity AND is_possible AND NOT rolsuper AND NOT rolbypassrls
           AND (relforcerowsecurity OR NOT pg_has_role(r.oid, relowner, 'USAGE'))
+          AND NOT {schema}.reckon_is_only_referenced(t.oid, array_remove(written, t.oid))
           -- A statement on a partitioned table ignores the policies of the partitions.
           AND NOT (relispartition AND pg_partition_root(t.oid)::oid = ANY(CASE WHEN t.oid = ANY(written) THEN written ELSE used END))
           AND (SELECT bool_or(polpermissive AND is_open) AND bool_and(polpermissive OR is_open)
@@ -61,12 +73,20 @@ CREATE FUNCTION {schema}.reckon_may_analyze(relation oid) RETURNS boolean STABLE
     FROM pg_class WHERE oid = relation
 $$;
 
--- Changes with each `REFRESH` of a materialized view, and with each `ANALYZE` of a table. Null: it has had none.
-CREATE FUNCTION {schema}.reckon_version(relation oid) RETURNS text STABLE LANGUAGE sql AS $$
-    SELECT CASE WHEN relkind = 'm' THEN CASE WHEN relispopulated THEN xmin::text END
-                WHEN reltuples >= 0 THEN concat(extract(epoch FROM
-                    greatest(pg_stat_get_last_analyze_time(oid), pg_stat_get_last_autoanalyze_time(oid)))) END
+-- The first value changes with each `REFRESH` of a materialized view, and with each `ANALYZE` of a table. Null: it has had none.
+-- A `GRANT` changes it too, so a view has two more: one changes if a `REFRESH` removes data, and one with its rights.
+CREATE FUNCTION {schema}.reckon_versions(relation oid) RETURNS text[] STABLE LANGUAGE sql AS $$
+    SELECT CASE WHEN relkind = 'm' THEN CASE WHEN relispopulated THEN ARRAY[
+                    xmin::text,
+                    concat('rows ', relfilenode, ' ', pg_stat_get_tuples_deleted(oid)),
+                    concat('rights ', relowner, ' ', relacl)] END
+                WHEN reltuples >= 0 THEN ARRAY[concat(extract(epoch FROM
+                    greatest(pg_stat_get_last_analyze_time(oid), pg_stat_get_last_autoanalyze_time(oid))))] END
     FROM pg_class WHERE oid = relation
+$$;
+
+CREATE FUNCTION {schema}.reckon_is_unrefreshed(versions text[], earlier text[]) RETURNS boolean IMMUTABLE LANGUAGE sql AS $$
+    SELECT (versions[1] = ANY(earlier) OR versions[2] = ANY(earlier) AND versions[3] <> ALL(earlier)) IS TRUE
 $$;
 
 -- The relations of `reckon_changed`. Unlike `to_regclass`, the join needs no right on their schemas.
@@ -76,7 +96,7 @@ RETURNS TABLE (id oid, name text, is_view boolean, is_outdated boolean, keeps_sa
 STABLE LANGUAGE plpgsql ROWS 10 SET jit = off AS $$
 #variable_conflict use_column
 BEGIN
-    RETURN QUERY SELECT c.oid, name, relkind = 'm', is_erased AND {schema}.reckon_version(c.oid) = ANY(versions),
+    RETURN QUERY SELECT c.oid, name, relkind = 'm', is_erased AND {schema}.reckon_is_unrefreshed({schema}.reckon_versions(c.oid), versions),
         is_erased AND reltuples = 0 AND EXISTS (
             SELECT FROM pg_stats WHERE schemaname = (parse_ident(name))[1]::name AND tablename = relname
               AND num_nonnulls(most_common_vals, histogram_bounds, most_common_elems) > 0)
@@ -85,7 +105,8 @@ BEGIN
 END $$;
 
 -- Follows the triggers of a removal or erasure, in their transaction. Fails if they may have missed rows.
-CREATE FUNCTION {schema}.reckon_verify(is_erasure boolean) RETURNS void LANGUAGE plpgsql SET jit = off AS $$
+-- No erasure can concern the data of rows without keys.
+CREATE FUNCTION {schema}.reckon_verify(is_erasure boolean, has_keys boolean) RETURNS void LANGUAGE plpgsql SET jit = off AS $$
 DECLARE
     has_counts boolean := current_setting('track_counts');
     tables record;
@@ -95,25 +116,28 @@ BEGIN
     END IF;
     tables := {schema}.reckon_used();
     PERFORM {schema}.reckon_refuse_hidden(tables.used, tables.written);
+    IF NOT has_keys THEN
+        RETURN;
+    END IF;
     WITH RECURSIVE reached (id) AS (
         SELECT unnest(id || ARRAY(SELECT relid::oid FROM pg_partition_ancestors(id))) FROM unnest(tables.written) AS id
         UNION
         SELECT ev_class FROM reached JOIN pg_depend ON refclassid = 'pg_class'::regclass AND refobjid = id
         JOIN pg_rewrite w ON classid = 'pg_rewrite'::regclass AND w.oid = objid WHERE ev_type = '1'
     ), changed AS (
-        SELECT {schema}.reckon_name(id) AS name, array_remove(CASE
+        SELECT {schema}.reckon_name(id) AS name, CASE
             -- A trigger has refreshed it.
             WHEN relkind = 'm' AND id = ANY(tables.written) THEN '{}'
             -- A running refresh still reads the old rows.
-            WHEN relkind = 'm' THEN ARRAY[{schema}.reckon_version(id), c.xmax::text]
+            WHEN relkind = 'm' THEN {schema}.reckon_versions(id) || c.xmax::text
             WHEN {schema}.reckon_may_analyze(id) THEN '{}'
             WHEN has_counts AND pg_stat_get_xact_tuples_updated(id) + pg_stat_get_xact_tuples_deleted(id) = 0 THEN '{}'
-            ELSE ARRAY[{schema}.reckon_version(id)] END, NULL) AS versions
+            ELSE coalesce({schema}.reckon_versions(id), '{}') END AS versions
         FROM reached JOIN pg_class c ON c.oid = id WHERE relkind <> 'v')
     INSERT INTO {schema}.reckon_changed AS known SELECT name, versions, is_erasure FROM changed
     -- A conflict would lock the row, and an erasure would wait for a slow writer.
     WHERE NOT EXISTS (SELECT FROM {schema}.reckon_changed k WHERE k.name = changed.name AND k.versions @> changed.versions
                         AND (k.is_erased OR NOT is_erasure OR changed.versions = '{}'))
     ON CONFLICT (name) DO UPDATE SET versions = excluded.versions,
-        is_erased = is_erasure OR known.is_erased AND (excluded.versions[1] = ANY(known.versions)) IS TRUE;
+        is_erased = is_erasure OR known.is_erased AND {schema}.reckon_is_unrefreshed(excluded.versions, known.versions);
 END $$;

@@ -30,7 +30,7 @@ INSERT INTO {schema}.reckon_state DEFAULT VALUES;
 -- The tables that removals and erasures have written to, and the materialized views that read them.
 CREATE TABLE {schema}.reckon_changed (
     name text PRIMARY KEY,
-    -- If only a user can refresh it: the results of `reckon_version` with the old rows, and whether an erasure has followed.
+    -- If only a user can refresh it: the results of `reckon_versions` with the old rows, and whether an erasure has followed.
     versions text[] NOT NULL,
     is_erased boolean NOT NULL
 );

@@ -130,8 +130,8 @@ CREATE FUNCTION {work}.reckon_check_losses(pairs {work}.reckon_pair[]) RETURNS v
         EXCEPT SELECT proname::text FROM pg_proc WHERE oid NOT IN (SELECT objid FROM unnest(pairs))));
 $$;
 
--- The tables that stay although the old functions write to them. The catalog has no record of that, only their text.
-CREATE FUNCTION {work}.reckon_abandoned(pairs {work}.reckon_pair[]) RETURNS SETOF text LANGUAGE sql AS $$
+-- The other tables that the functions among these objects write to. The catalog has no record of that, only their text.
+CREATE FUNCTION {work}.reckon_outputs(pairs {work}.reckon_pair[]) RETURNS SETOF text LANGUAGE sql AS $$
     SELECT DISTINCT c.oid::regclass::text
     FROM pg_proc p, regexp_matches(prosrc, '{written_table}', 'gi') AS written,
     LATERAL (
@@ -160,9 +160,12 @@ BEGIN
     PERFORM {work}.reckon_check_losses(pairs);
     UPDATE {schema}.reckon_state SET setup_objects = ARRAY(SELECT name FROM {schema}.reckon_objects('{next}')),
         abandoned_tables = ARRAY(
-            SELECT unnest(abandoned_tables) UNION SELECT {work}.reckon_abandoned(pairs)
+            SELECT unnest(abandoned_tables) UNION SELECT {work}.reckon_outputs(pairs)
             UNION SELECT name FROM {schema}.reckon_copies() WHERE NOT is_view
-            EXCEPT SELECT objid::regclass::text FROM unnest(pairs));
+            EXCEPT SELECT objid::regclass::text FROM unnest(pairs)
+            EXCEPT SELECT {work}.reckon_outputs(created));
+    DELETE FROM {schema}.reckon_changed
+    WHERE name NOT IN (SELECT name FROM {schema}.reckon_copies() WHERE id NOT IN (SELECT objid FROM unnest(pairs)));
     PERFORM {work}.reckon_copy_rights(new.classid, old.objid, new.objid)
     FROM unnest(created) new LEFT JOIN unnest(pairs) old ON (old.classid, old.successor) = (new.classid, new.objid);
     PERFORM {work}.reckon_lock(
@@ -185,8 +188,7 @@ BEGIN
     PERFORM {schema}.reckon_refuse('%s would be dropped with the old tables; move each into the setup, or drop it', ARRAY(
         SELECT replace(pg_describe_object(classid, objid, objsubid), '{work}', '{name}') FROM {work}.reckon_dependents()));
     DROP SCHEMA {next};
-    DELETE FROM {schema}.reckon_changed;
-    INSERT INTO {schema}.reckon_changed SELECT {schema}.reckon_name(c.oid), ARRAY[{schema}.reckon_version(c.oid)], bool_or(is_erasure)
+    INSERT INTO {schema}.reckon_changed SELECT {schema}.reckon_name(c.oid), coalesce({schema}.reckon_versions(c.oid), '{}'), bool_or(is_erasure)
     FROM unnest(created) JOIN pg_class c ON (c.tableoid, c.oid) = (classid, objid), {work}.reckon_late WHERE relkind = 'm' GROUP BY c.oid;
 EXCEPTION WHEN syntax_error_or_access_rule_violation OR dependent_objects_still_exist OR feature_not_supported THEN
     PERFORM {schema}.reckon_refuse('the new objects cannot replace the old ones: %s', ARRAY[SQLERRM]);
