@@ -9546,8 +9546,9 @@ pub struct OpenConsumer {
     /// A user name to display. It is not verified.
     #[prost(string, tag = "7")]
     pub user: ::prost::alloc::string::String,
-    /// True: the consumer extends or settles each delivery, so an ack timeout shows that it is frozen. Until its next
-    /// request it then receives no events, and a consumer on standby replaces it. Nodes before version 0.2.5 ignore this.
+    /// True: the consumer extends or settles each delivery, so an ack timeout shows that it is frozen. It then goes on
+    /// standby until its next request. So it must answer each `role` with `standby` by a request, such as an empty
+    /// `settle`. Nodes before version 0.2.5 ignore this.
     #[prost(bool, tag = "8")]
     pub extends_timeouts: bool,
 }

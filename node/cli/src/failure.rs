@@ -58,6 +58,9 @@ pub enum Failure {
         "`{subscription}` is not delivered any more, because its sink is gone permanently: {answer}"
     )]
     SinkGone { subscription: String, answer: String },
+    /// A signal has ended a command that has an end of its own.
+    #[error("a signal has ended the command before it reached {goal}; repeat it to continue")]
+    Interrupted { goal: &'static str },
     /// No endpoint answered.
     #[error("no endpoint answered")]
     NoAnswer,
@@ -164,6 +167,7 @@ impl Failure {
             Self::DecisionRefused { .. }
             | Self::Source { .. }
             | Self::SinkGone { .. }
+            | Self::Interrupted { .. }
             | Self::Output(_)
             | Self::Runtime(_) => EXIT_REFUSED,
         }

@@ -97,6 +97,18 @@ async fn sigterm_waits_for_the_running_command() {
 }
 
 #[tokio::test]
+async fn signal_before_the_end_is_a_failure() {
+    for (end, signal) in [("--until-caught-up", "HUP"), ("--limit=2", "TERM")] {
+        let broker = broker(&["a", "a"]).await;
+        let script = format!("kill -{signal} $PPID; exec sleep 30");
+        let arguments = [end, "--drain-timeout=1ms", "--exec", "sh", "-c", &script];
+        let (code, _, stderr) = consumed(&broker, &arguments).await;
+        assert_eq!(code, 1, "{stderr}");
+        assert!(stderr.contains("a signal has ended the command"), "{stderr}");
+    }
+}
+
+#[tokio::test]
 async fn interrupted_process_group_counts_no_failure() {
     let broker = broker(&["a"]).await;
     // Ctrl-C signals the whole process group of a terminal. The consumer's group has the consumer's process id.

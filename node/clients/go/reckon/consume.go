@@ -227,6 +227,9 @@ func (s *consumer) dispatch(ctx context.Context, messages <-chan *reckonv1.Consu
 				ticker.Reset(s.window.tick)
 			}
 			arrived = message.GetDeliveries().GetDeliveries()
+			if message.GetRole().GetStandby() {
+				s.window.answerStandby()
+			}
 			if s.UntilCaughtUp && message.GetCaughtUp() != nil {
 				s.window.drain()
 			}

@@ -187,6 +187,13 @@ func (w *window) abandon(delivery *reckonv1.Delivery) {
 	w.isStopping, w.hasAbandoned = true, true
 }
 
+// answerStandby answers the message that the consumer is on standby. After an ack timeout, the store waits for a request.
+func (w *window) answerStandby() {
+	if !w.hasLeft {
+		w.sendDemand(&reckonv1.Demand{Kind: &reckonv1.Demand_Add{}})
+	}
+}
+
 // drain requests no more events, and leaves after the received ones.
 func (w *window) drain() { w.isDraining = true }
 

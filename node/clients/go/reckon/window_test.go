@@ -87,6 +87,8 @@ func (r *windowRun) apply(input []string) {
 		definition := proto.CloneOf(r.definition)
 		proto.Merge(definition, change)
 		r.update(definition, r.now)
+	case "standby":
+		r.answerStandby()
 	case "drain":
 		r.drain()
 	case "stop":
@@ -107,8 +109,9 @@ func (r *windowRun) record(request *reckonv1.ConsumeRequest) {
 	}
 	demand, settle := request.GetDemand(), request.GetSettle()
 	note(request == nil, "end")
-	note(demand.GetAdd() > 0, "add ", demand.GetAdd())
-	note(demand != nil && demand.GetAdd() == 0, "set ", demand.GetSet())
+	_, isAdd := demand.GetKind().(*reckonv1.Demand_Add)
+	note(isAdd, "add ", demand.GetAdd())
+	note(demand != nil && !isAdd, "set ", demand.GetSet())
 	note(len(settle.GetAck()) > 0, "ack ", strings.Trim(fmt.Sprint(settle.GetAck()), "[]"))
 	for _, retry := range settle.GetRetry() {
 		note(true, "retry ", retry.Id)

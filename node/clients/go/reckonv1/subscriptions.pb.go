@@ -1507,8 +1507,9 @@ type OpenConsumer struct {
 	PendingMax uint32 `protobuf:"varint,6,opt,name=pending_max,json=pendingMax,proto3" json:"pending_max,omitempty"`
 	// A user name to display. It is not verified.
 	User string `protobuf:"bytes,7,opt,name=user,proto3" json:"user,omitempty"`
-	// True: the consumer extends or settles each delivery, so an ack timeout shows that it is frozen. Until its next
-	// request it then receives no events, and a consumer on standby replaces it. Nodes before version 0.2.5 ignore this.
+	// True: the consumer extends or settles each delivery, so an ack timeout shows that it is frozen. It then goes on
+	// standby until its next request. So it must answer each `role` with `standby` by a request, such as an empty
+	// `settle`. Nodes before version 0.2.5 ignore this.
 	ExtendsTimeouts bool `protobuf:"varint,8,opt,name=extends_timeouts,json=extendsTimeouts,proto3" json:"extends_timeouts,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache

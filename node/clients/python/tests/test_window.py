@@ -49,6 +49,8 @@ def test_window_passes_the_shared_cases(case):
             case ["update", setting, value]:
                 definition = ParseDict({setting: json.loads(value)}, deepcopy(definition))
                 window.update(definition, now_s)
+            case ["standby"]:
+                window.answer_standby()
             case ["abandon", number]:
                 window.abandon(deliveries[int(number)])
             case [result, number]:

@@ -53,6 +53,7 @@ export class Consumption {
           ticker = setInterval(() => this.#advance(), this.window.tickMs);
         }
         if (message.case === "deliveries") this.window.receive(message.value.deliveries, nowMs);
+        if (message.case === "role" && message.value.standby) this.window.answerStandby();
         if (message.case === "caughtUp" && untilCaughtUp) this.window.drain();
         this.#advance(false, nowMs);
       }

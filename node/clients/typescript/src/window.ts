@@ -158,6 +158,11 @@ export class Window {
     this.#stopping = this.#hasAbandoned = true;
   }
 
+  /** Answers the message that the consumer is on standby. After an ack timeout, the store waits for a request. */
+  answerStandby(): void {
+    if (!this.hasLeft) this.#demand("add", 0);
+  }
+
   /** Requests no more events, and leaves after the received ones. */
   drain(): void {
     this.#draining = true;

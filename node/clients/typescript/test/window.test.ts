@@ -66,6 +66,7 @@ for (const { name, concurrency, keyWindow, needsNewCall, steps, definition: fiel
       const named = () => deliveries[Number(values[0]) - 1] ?? assert.fail();
       if (verb === "wait") nowMs += Number(values[0]);
       else if (verb === "receive") values.forEach(deliver);
+      else if (verb === "standby") window.answerStandby();
       else if (verb === "drain" || verb === "stop") window[verb]();
       else if (verb === "update") {
         fields[String(values[0])] = JSON.parse(String(values[1])) as number | boolean;

@@ -376,3 +376,19 @@ async fn health_counts_failures_of_the_selector() {
     assert_eq!(health(&client).await[0].filter_failures, Some(expected));
     assert!(reckon_notices(node, &["subscription", "health"]).contains("mail: the expression"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn frozen_consumer_continues_after_its_answer() {
+    let (_store, client) = one_node(&[]).await;
+    append(&client, &["a"]).await;
+    let definition = v1::SubscriptionDefinition { ack_timeout_ms: 100, ..all_events("mail") };
+    create(&client, definition).await.unwrap();
+    let open = v1::OpenConsumer { extends_timeouts: true, ..open_request("mail") };
+    let mut consumer = TestConsumer::open(&client, open).await;
+    assert_eq!(consumer.next().await.attempt, 1);
+    consumer.wait_until(|it| it.standby).await;
+    consumer.expect_no_delivery().await;
+    consumer.settle(v1::Settle::default());
+    assert_eq!(consumer.next().await.attempt, 2);
+    assert!(!consumer.standby);
+}

@@ -90,8 +90,8 @@ pub enum Progress {
         delivery: Box<v1::Delivery>,
         reason: String,
     },
-    /// The handler of this delivery has ended after its call. Its event is delivered again, and another consumer may have
-    /// continued its key meanwhile.
+    /// The handler of this delivery has ended after its call or its ack timeout. Its event is delivered again, and another
+    /// consumer may have continued its key meanwhile.
     Outlasted(Box<v1::Delivery>),
     /// A handler was dropped at the limit of [`Consumer::extend_for`], which counts as a failure.
     Hung {

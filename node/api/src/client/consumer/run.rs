@@ -233,28 +233,28 @@ where
         }
         let tick = self.window.terms.tick;
         tokio::select! {
-                    biased;
-                    message = receive(self.call.as_mut()) => match message {
-                        Ok(Some(received)) => self.handle_message(received),
-                        end => {
-                            self.call = None;
-        self.broke = Some(Instant::now());
-                            self.window.disconnect();
-                            end?;
-                        }
-                    },
-                    Some(done) = self.running.next() => {
-                        let mut next = Some(done);
-                        while let Some(done) = next {
-                            if let Ok(done) = done {
-                                self.record_result(done);
-                            }
-                            next = self.running.next().now_or_never().flatten();
-                        }
-                    }
-                    // The block creates no timer if a handler ends at once.
-                    () = async { sleep(tick).await } => {}
+            biased;
+            message = receive(self.call.as_mut()) => match message {
+                Ok(Some(received)) => self.handle_message(received),
+                end => {
+                    self.call = None;
+                    self.broke = Some(Instant::now());
+                    self.window.disconnect();
+                    end?;
                 }
+            },
+            Some(done) = self.running.next() => {
+                let mut next = Some(done);
+                while let Some(done) = next {
+                    if let Ok(done) = done {
+                        self.record_result(done);
+                    }
+                    next = self.running.next().now_or_never().flatten();
+                }
+            }
+            // The block creates no timer if a handler ends at once.
+            () = async { sleep(tick).await } => {}
+        }
         Ok(())
     }
 
@@ -270,9 +270,9 @@ where
             (self.consumer.observe)(Progress::Failed { delivery, reason: reason.clone() });
         }
         let now = Instant::now();
-        if self.broke.is_some_and(|broke| now - broke > OVERRUN_GRACE)
-            && self.window.is_disconnected(&key)
-        {
+        let has_outlasted_call = self.window.is_disconnected(&key)
+            && self.broke.is_some_and(|broke| now - broke > OVERRUN_GRACE);
+        if has_outlasted_call || self.window.has_expired(&key, now) {
             let delivery = Box::new(self.window.batch_of(&key)[0].clone());
             (self.consumer.observe)(Progress::Outlasted(delivery));
         }
@@ -295,7 +295,12 @@ where
                 }
                 Progress::CaughtUp { next_position }
             }
-            Received::Consumed(Consumed::Standby(standby)) => Progress::Standby(standby),
+            Received::Consumed(Consumed::Standby(standby)) => {
+                if standby {
+                    self.window.answer_standby();
+                }
+                Progress::Standby(standby)
+            }
             Received::Definition(definition) => {
                 self.window.update(&definition, now);
                 Progress::Updated(definition)

@@ -73,6 +73,11 @@ impl Consume {
         let (give_up, never_opened) = oneshot::channel();
         let mut give_up = Some(give_up);
 
+        let goal = match (self.until_caught_up, self.limit) {
+            (true, _) => Some("the end of the subscription"),
+            (false, Some(_)) => Some("its limit"),
+            (false, None) => None,
+        };
         let options = ConsumerOptions {
             name: consumer_name(),
             concurrency: self.concurrency as usize,
@@ -133,6 +138,9 @@ impl Consume {
                 () = exec::wait_for_hangup(), if exec.is_some() => {}
                 Ok(error) = never_opened => drop(first_failure.replace(Some(error.into()))),
             }
+            if let Some(goal) = goal {
+                first_failure.borrow_mut().get_or_insert(Failure::Interrupted { goal });
+            }
         };
         let ended = consumer
             .run_while(
@@ -155,8 +163,8 @@ impl Consume {
 fn describe_overrun(delivery: v1::Delivery) -> String {
     let v1::Event { stream_id, version, .. } = delivery.event.unwrap_or_default();
     format!(
-        "{stream_id}@{version}: the command outlasted its connection, so the event is delivered again; another consumer \
-         may have continued its key"
+        "{stream_id}@{version}: the command outlasted its connection or its ack timeout, so the event is delivered again; \
+         another consumer may have continued its key"
     )
 }
 

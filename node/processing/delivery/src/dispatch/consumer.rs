@@ -44,6 +44,15 @@ pub(super) enum Liveness {
     Frozen,
 }
 
+/// Whether a consumer receives events.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Role {
+    Active,
+    Standby,
+    /// On standby until its next request.
+    Frozen,
+}
+
 /// A connected consumer.
 #[derive(Debug)]
 pub(super) struct Consumer {
@@ -87,10 +96,15 @@ impl Consumer {
 
     /// Whether the consumer may receive another event.
     pub fn wants(&self) -> bool {
-        self.served
-            && self.liveness != Liveness::Frozen
-            && self.demand.wants()
-            && self.in_flight.len() < self.pending_max
+        self.served && self.demand.wants() && self.in_flight.len() < self.pending_max
+    }
+
+    pub const fn role(&self) -> Role {
+        match self.liveness {
+            Liveness::Frozen => Role::Frozen,
+            _ if self.served => Role::Active,
+            _ => Role::Standby,
+        }
     }
 
     /// Records the delivery of the event at a position, and returns the id of the delivery.

@@ -170,10 +170,34 @@ fn frozen_consumer_gets_no_retries() {
     dispatch.expect_extensions(ConsumerId(1));
     deliver(&mut dispatch, "a", 0);
     assert_eq!(deliver(&mut dispatch, "b", TIMEOUT_MS), "");
+    assert_eq!(dispatch.role(ConsumerId(1)), Role::Frozen);
     join(&mut dispatch, 2);
     assert_eq!(deliver(&mut dispatch, "", TIMEOUT_MS), "0>2 1>2");
     assert!(dispatch.record_request(ConsumerId(1)));
     assert_eq!(deliver(&mut dispatch, "c", TIMEOUT_MS), "2>1");
+}
+
+#[test]
+fn ack_by_position_revokes_from_extending_consumer() {
+    for (extends, redelivered) in [(true, Some((1, 1))), (false, None)] {
+        let mut dispatch = dispatch(None, 1);
+        if extends {
+            dispatch.expect_extensions(ConsumerId(1));
+        }
+        deliver(&mut dispatch, "aa", 0);
+        dispatch.ack_everything_upto(0, 0);
+        assert_eq!(dispatch.next(0).map(|it| (it.position, it.epoch)), redelivered);
+    }
+}
+
+#[test]
+fn extending_consumer_of_group_gets_new_epoch() {
+    let mut dispatch = dispatch(Some(Pinned), 1);
+    dispatch.expect_extensions(ConsumerId(1));
+    assert_eq!(deliver(&mut dispatch, "aa", 0), "0>1");
+    let retry = Settlement::Retry { reason: String::new(), after_ms: None };
+    dispatch.settle(ConsumerId(1), 1, retry, 0);
+    assert_eq!(dispatch.next(0).map(|it| (it.position, it.epoch)), Some((0, 1)));
 }
 
 #[test]

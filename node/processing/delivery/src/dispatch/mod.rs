@@ -37,7 +37,7 @@ use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};
 use std::sync::Arc;
 
 use consumer::{Consumer, Liveness};
-pub use consumer::{ConsumerId, Demand};
+pub use consumer::{ConsumerId, Demand, Role};
 use foldhash::quality::RandomState;
 pub use hand_out::Delivery;
 use lane::Lane;
@@ -272,9 +272,8 @@ impl<E: Clone> Dispatch<E> {
         }
     }
 
-    /// Whether a consumer is active; otherwise it is on standby.
-    pub fn is_served(&self, id: ConsumerId) -> bool {
-        self.consumers.get(&id).is_some_and(|consumer| consumer.served)
+    pub fn role(&self, id: ConsumerId) -> Role {
+        self.consumers.get(&id).map_or(Role::Standby, Consumer::role)
     }
 
     /// All consumers, each with whether it is active.
@@ -510,12 +509,12 @@ impl<E: Clone> Dispatch<E> {
         }
     }
 
-    /// Makes the consumers that connected first the active ones.
+    /// Makes the consumers that connected first the active ones, unless they are frozen.
     fn choose_served(&mut self) {
-        let mut consumers: Vec<_> = self.consumers.values_mut().collect();
-        consumers.sort_by_key(|consumer| consumer.liveness == Liveness::Frozen);
-        for (index, consumer) in consumers.into_iter().enumerate() {
-            consumer.served = index < self.settings.pool_size;
+        let mut places = self.settings.pool_size;
+        for consumer in self.consumers.values_mut() {
+            consumer.served = places > 0 && consumer.liveness != Liveness::Frozen;
+            places -= usize::from(consumer.served);
         }
         let is_pinned = self.settings.group.is_some_and(GroupStrategy::is_pinned);
         let served = self.consumers.iter().filter(|(_, consumer)| is_pinned && consumer.served);

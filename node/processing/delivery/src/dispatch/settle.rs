@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use reckon_base::limits::KURRENTDB_MEASUREMENTS_MAX;
 
+use super::consumer::Liveness;
 use super::{ConsumerId, Dispatch, Entry, Key};
 
 /// The outcome of a delivery, as the consumer reports it.
@@ -109,6 +110,7 @@ impl<E: Clone> Dispatch<E> {
     pub fn ack_everything_upto(&mut self, position: u64, now_ms: u64) {
         let done: Vec<u64> = self.entries.range(..=position).map(|(&at, _)| at).collect();
         for position in done {
+            self.revoke_from_extending_consumer(position);
             self.counters.acknowledged += 1;
             self.finish_and_restart_timeout(position, now_ms);
         }
@@ -117,6 +119,17 @@ impl<E: Clone> Dispatch<E> {
         self.read_to = self.read_to.max(position + 1);
         self.counters.settled_at_ms = Some(now_ms);
         self.counters.processed_at_ms = Some(now_ms);
+    }
+
+    /// Takes back a pending event, and those of its key behind it, from a consumer that extends its timeouts. Its handler
+    /// may still run or fail, and the later events would time out meanwhile. Other consumers may acknowledge by position.
+    fn revoke_from_extending_consumer(&mut self, position: u64) {
+        if let Some(entry) = self.entries.get(&position)
+            && let Some((holder, _)) = entry.flight
+            && self.consumers.get(&holder).is_some_and(|it| it.liveness != Liveness::Unknown)
+        {
+            self.revoke_from(&Arc::clone(&entry.key), position);
+        }
     }
 
     /// Finishes an event, and restarts the ack timeout for the next event of its key.

@@ -574,7 +574,7 @@ fn standby_consumer_becomes_active_when_others_leave() {
     dispatch.offer(offered(0, "a")).unwrap();
     assert_eq!(dispatch.next(0).unwrap().consumer, ConsumerId(1));
     dispatch.detach(ConsumerId(1));
-    assert!(dispatch.is_served(ConsumerId(2)));
+    assert_eq!(dispatch.role(ConsumerId(2)), Role::Active);
     let again = dispatch.next(0).unwrap();
     assert_eq!((again.consumer, again.attempt), (ConsumerId(2), 2));
 }

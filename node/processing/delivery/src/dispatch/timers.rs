@@ -65,6 +65,10 @@ impl<E: Clone> Dispatch<E> {
     pub fn expect_extensions(&mut self, id: ConsumerId) {
         if let Some(consumer) = self.consumers.get_mut(&id) {
             consumer.liveness = Liveness::Extending;
+            if self.settings.group.is_some() {
+                // It drops the later events of a key after a failure, but a group would not take them back.
+                consumer.key_window = 1;
+            }
         }
     }
 

@@ -11,7 +11,7 @@ use super::{
     Attached, ConsumerChannel, ConsumerId, Definition, Emitter, EmitterError, End, Interrupted,
     Loaded, NewConsumer, Order, Reporting, Running, Sent, Source, Start,
 };
-use crate::dispatch::{Demand, Settlement};
+use crate::dispatch::{Demand, Role, Settlement};
 
 impl Emitter {
     pub(super) async fn handle_order(&mut self, order: Order) -> Result<(), End> {
@@ -65,19 +65,17 @@ impl Emitter {
             self.dispatch.expect_extensions(id);
         }
         let (messages, receiver) = mpsc::unbounded_channel();
-        let standby = !self.dispatch.is_served(id);
+        let role = self.dispatch.role(id);
         let channel = ConsumerChannel {
             name: consumer.name,
             user: consumer.user,
             connected_ms: self.now_ms(),
             messages,
-            standby,
+            role,
             caught_up_sent: false,
         };
         self.channels.insert(id, channel);
-        // It may have replaced a frozen consumer.
-        self.send_roles();
-        Attached { id, standby, messages: receiver }
+        Attached { id, standby: role != Role::Active, messages: receiver }
     }
 
     fn detach(&mut self, id: ConsumerId) -> Option<ConsumerChannel> {

@@ -30,7 +30,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use crate::definition::{Definition, DefinitionError};
-use crate::dispatch::{ConsumerId, Delivery, Dispatch, Offered, Overflow};
+use crate::dispatch::{ConsumerId, Delivery, Dispatch, Offered, Overflow, Role};
 use crate::interests::{Interests, Registered};
 use crate::recorder::Recorder;
 use crate::source::{Source, Start};
@@ -67,7 +67,7 @@ struct ConsumerChannel {
     user: String,
     connected_ms: u64,
     messages: mpsc::UnboundedSender<Sent>,
-    standby: bool,
+    role: Role,
     caught_up_sent: bool,
 }
 
@@ -387,10 +387,10 @@ impl Emitter {
     /// Sends their new role to consumers that became active or standby.
     fn send_roles(&mut self) {
         for (&id, channel) in &mut self.channels {
-            let standby = !self.dispatch.is_served(id);
-            if channel.standby != standby {
-                channel.standby = standby;
-                let _ = channel.messages.send(Sent::Role { standby });
+            let role = self.dispatch.role(id);
+            if channel.role != role {
+                channel.role = role;
+                let _ = channel.messages.send(Sent::Role { standby: role != Role::Active });
             }
         }
     }

@@ -182,6 +182,12 @@ impl Window {
         self.lanes[key].lease == Lease::Disconnected
     }
 
+    /// Whether the ack timeout of this key's handler has passed, as in a process that was suspended.
+    pub fn has_expired(&self, key: &str, now: Instant) -> bool {
+        let lane = &self.lanes[key];
+        lane.lease == Lease::Expired || now - lane.renewed > self.terms.ack_timeout
+    }
+
     /// Records the result of a handler.
     pub fn finish(&mut self, key: &str, settlement: Settlement, now: Instant) {
         let Some((owned_key, mut lane)) = self.lanes.remove_entry(key) else { return };

@@ -27,6 +27,13 @@ impl Window {
         }
     }
 
+    /// Answers the message that the consumer is on standby. After an ack timeout, the store waits for a request.
+    pub fn answer_standby(&mut self) {
+        if !self.has_left() {
+            self.requests.push(Request::Demand(demand::Kind::Add(0)));
+        }
+    }
+
     /// Restarts the ack timeouts of slow handlers, and of the events that wait for them.
     pub(super) fn extend(&mut self, now: Instant) {
         let mut extend = Vec::new();

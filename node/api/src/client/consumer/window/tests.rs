@@ -62,6 +62,15 @@ fn hanging_handler_of_broken_call_is_cancelled() {
 }
 
 #[test]
+fn handler_of_suspended_process_has_expired() {
+    let mut trial = start_trial("all its handlers hang");
+    trial.check("start", "receive a > add 1, start 1");
+    let ack_timeout = trial.window.terms.ack_timeout;
+    assert!(!trial.window.has_expired("a", trial.now + ack_timeout));
+    assert!(trial.window.has_expired("a", trial.now + 2 * ack_timeout));
+}
+
+#[test]
 fn ignored_result_does_not_count_towards_limit() {
     let mut trial = start_trial("higher epoch discards");
     trial.window.events_left = 2;
@@ -180,6 +189,7 @@ impl Trial {
             ["park", id] => self.window.finish(key(id), Settlement::park(""), self.now),
             ["abandon", id] => self.window.abandon(key(id)),
             ["drain"] => self.window.drain(),
+            ["standby"] => self.window.answer_standby(),
             ["stop"] => self.window.stop(),
             ["update", setting, value] => {
                 set(&mut self.definition, setting, value);

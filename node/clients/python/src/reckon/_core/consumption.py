@@ -197,6 +197,8 @@ class Consumption:
                 self._window.update(message.definition, now_s)
             for delivery in message.deliveries.deliveries:
                 self._window.receive(delivery, now_s)
+            if message.role.standby:
+                self._window.answer_standby()
             if self._runner.until_caught_up and message.HasField("caught_up"):
                 self._window.drain()
             self._advance()

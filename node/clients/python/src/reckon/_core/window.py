@@ -156,6 +156,11 @@ class Window:
         self._finished_keys.append(_key_of(delivery))
         self._is_stopping = self._has_abandoned = True
 
+    def answer_standby(self) -> None:
+        """Answers the message that the consumer is on standby. After an ack timeout, the store waits for a request."""
+        if not self.has_left:
+            self._send(ConsumeRequest(demand=Demand(add=0)))
+
     def drain(self) -> None:
         """Requests no more events, and leaves after the received ones."""
         self._is_draining = True

@@ -739,8 +739,9 @@ export type OpenConsumer = Message<"reckon.v1.OpenConsumer"> & {
   user: string;
 
   /**
-   * True: the consumer extends or settles each delivery, so an ack timeout shows that it is frozen. Until its next
-   * request it then receives no events, and a consumer on standby replaces it. Nodes before version 0.2.5 ignore this.
+   * True: the consumer extends or settles each delivery, so an ack timeout shows that it is frozen. It then goes on
+   * standby until its next request. So it must answer each `role` with `standby` by a request, such as an empty
+   * `settle`. Nodes before version 0.2.5 ignore this.
    *
    * @generated from field: bool extends_timeouts = 8;
    */
