@@ -98,7 +98,7 @@ async fn sigterm_waits_for_the_running_command() {
 
 #[tokio::test]
 async fn signal_before_the_end_is_a_failure() {
-    for (end, signal) in [("--until-caught-up", "HUP"), ("--limit=2", "TERM")] {
+    for (end, signal) in [("--until-caught-up", "INT"), ("--limit=2", "TERM")] {
         let broker = broker(&["a", "a"]).await;
         let script = format!("kill -{signal} $PPID; exec sleep 30");
         let arguments = [end, "--drain-timeout=1ms", "--exec", "sh", "-c", &script];
