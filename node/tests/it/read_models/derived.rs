@@ -93,7 +93,8 @@ async fn cascade_passes_row_security() {
 
 #[tokio::test]
 async fn table_of_both_setups_is_not_abandoned() {
-    let setup = trigger("clear", "UPDATE", "UPDATE public.names SET name = NULL");
+    let clear = "UPDATE public.names SET name = NULL";
+    let setup = trigger("clear", "UPDATE", clear).replace("model.", "");
     let Some(fixture) = Fixture::start(1, &setup).await else { return };
     fixture.database.query("CREATE TABLE public.names (name text)").await;
     fixture.catch_up("all").await.unwrap();
