@@ -23,7 +23,7 @@ use crate::subscription::watched::Watched;
 /// The kind of the resource, in metrics.
 pub const KIND: &str = "EventStore";
 
-/// How long removals wait after a change of a store, for the `Subscription`s that are applied with it.
+/// How long removals wait after a change of a resource, for the `Subscription`s that are applied with it.
 const COMMIT_DELAY: Duration = Duration::from_secs(5);
 
 /// What all reconciles share.
@@ -38,7 +38,7 @@ pub struct Context {
     pub pods: PodDefaults,
     /// Whether new stores require TLS and credentials from clients by default.
     pub secure_new_stores: bool,
-    /// How long removals wait after a change of a store.
+    /// How long removals wait after a change of a resource.
     pub commit_delay: Duration,
     /// The keys that sign the tokens of service accounts.
     pub(crate) issuer: IssuerCache,

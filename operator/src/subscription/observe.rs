@@ -1,5 +1,7 @@
 //! The first step of a reconcile: reads Kubernetes and the store, and returns plain data. It decides nothing.
 
+use std::time::Duration;
+
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use k8s_openapi::jiff::Timestamp;
@@ -10,7 +12,7 @@ use reckon_crds::{EventStore, Subscription};
 
 use super::controller::Context;
 use super::definition::{self, definition};
-use super::plan::{Desired, Observed, SinkNeeds, SinkView};
+use super::plan::{Desired, Observed, SinkNeeds, SinkView, Successors};
 use super::secrets::{Secrets, read_secrets};
 use super::sink::{self, Destination};
 use super::sink_failure::sink_failure;
@@ -77,7 +79,10 @@ pub async fn observe_with(
     }
     let (store_view, address) = located.ask(&operator.nodes, &desired.name).await;
     let status = subscription.status.clone().unwrap_or_default();
-    let rival = find_rival(context, &subscription).await?;
+    let others = find_others(context, &subscription).await?;
+    let now = Timestamp::now();
+    let rival = find_rival(&subscription, &others);
+    let successors = find_successors(&subscription, &others, operator.commit_delay, now);
     let mut sink = deployment.as_ref().map(|found| sink_view(found, &subscription));
     if let Some(view) = sink.as_mut().filter(|view| view.ours && view.available < view.replicas)
         && let Ok(Some(destination)) =
@@ -92,8 +97,7 @@ pub async fn observe_with(
     let specified = store.as_ref().and_then(|store| store.spec.image.as_deref());
     let specified = specified.unwrap_or(&context.operator.pods.node_image);
     let node_image = node_image(&located.pods, deployment.as_ref(), specified);
-    let observed =
-        Observed { now: Timestamp::now(), status, sink, store: store_view, desired, rival };
+    let observed = Observed { now, status, sink, store: store_view, desired, rival, successors };
     Ok(Observation {
         observed,
         address,
@@ -148,25 +152,45 @@ fn container_image<'a>(pod: &'a PodSpec, container: &str) -> Option<&'a str> {
     pod.containers.iter().find(|one| one.name == container)?.image.as_deref()
 }
 
-/// An older resource that specifies the same subscription of the same store.
-async fn find_rival(
+/// The other resources that specify the same subscription of the same store.
+async fn find_others(
     context: &Context,
     subscription: &Subscription,
-) -> Result<Option<String>, Error> {
+) -> Result<Vec<Subscription>, Error> {
+    let name = definition::name(subscription);
+    let is_other = |other: &Subscription| {
+        other.spec.store_ref == subscription.spec.store_ref
+            && other.metadata.name != subscription.metadata.name
+            && definition::name(other) == name
+    };
+    let namespace = subscription.namespace().unwrap_or_default();
+    context.operator.subscriptions.find(&context.operator.client, &namespace, is_other).await
+}
+
+/// The oldest of the other resources, if it is older than this one.
+fn find_rival(subscription: &Subscription, others: &[Subscription]) -> Option<String> {
     let age = |one: &Subscription| {
         let created = one.metadata.creation_timestamp.as_ref().map(|time| time.0);
         (created, one.uid())
     };
-    let (name, namespace) = (definition::name(subscription), subscription.namespace());
-    let is_rival = |other: &Subscription| {
-        other.spec.store_ref == subscription.spec.store_ref
-            && other.metadata.name != subscription.metadata.name
-            && definition::name(other) == name
-            && age(other) < age(subscription)
+    let oldest = others.iter().min_by_key(|other| age(other))?;
+    (age(oldest) < age(subscription)).then(|| oldest.name_any())
+}
+
+fn find_successors(
+    subscription: &Subscription,
+    others: &[Subscription],
+    commit_delay: Duration,
+    now: Timestamp,
+) -> Successors {
+    let Some(deleted) = &subscription.metadata.deletion_timestamp else {
+        return Successors::default();
     };
-    let (operator, namespace) = (&context.operator, namespace.unwrap_or_default());
-    let rivals = operator.subscriptions.find(&operator.client, &namespace, is_rival).await?;
-    Ok(rivals.iter().min_by_key(|rival| age(rival)).map(|rival| rival.name_any()))
+    let staying = others.iter().filter(|other| other.metadata.deletion_timestamp.is_none());
+    Successors {
+        definitions: staying.filter_map(|other| definition(other).ok()).collect(),
+        are_awaited: now.duration_since(deleted.0).unsigned_abs() < commit_delay,
+    }
 }
 
 /// Whether a deployment belongs to a subscription: the subscription controls it, or it was created for a subscription of

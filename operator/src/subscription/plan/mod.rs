@@ -13,7 +13,7 @@ mod verdict;
 
 use reckon_crds::DeletionPolicy;
 
-pub use observed::{Desired, Observed, Registration, SinkNeeds, SinkView, StoreView};
+pub use observed::{Desired, Observed, Registration, SinkNeeds, SinkView, StoreView, Successors};
 pub use verdict::{Outcome, Standing, Verdict, reason};
 
 use super::definition::difference;
@@ -257,7 +257,13 @@ fn plan_deletion(observed: &Observed) -> Plan {
                 );
             }
             StoreView::With(registration) if must_deregister(observed, registration) => {
-                actions.extend([Action::Deregister, Action::RemoveFinalizer]);
+                if observed.successors.are_awaited {
+                    message =
+                        "The deletion waits for a Subscription of the same commit that takes over."
+                            .to_owned();
+                } else {
+                    actions.extend([Action::Deregister, Action::RemoveFinalizer]);
+                }
             }
             _ => actions.push(Action::RemoveFinalizer),
         }
@@ -271,12 +277,13 @@ fn is_responsible(observed: &Observed) -> bool {
     observed.rival.is_none() && observed.desired.definition.is_ok()
 }
 
-/// Whether the subscription must be deleted from the store: it belongs to this resource, and the policy is `Delete`.
+/// Whether the subscription must be deleted from the store: it belongs to this resource and to no other, and the policy is
+/// `Delete`.
 fn must_deregister(observed: &Observed, registration: &Registration) -> bool {
-    let stored = registration.subscription.definition.as_ref();
-    let ours = match (&observed.desired.definition, stored) {
-        (Ok(wanted), Some(stored)) => difference(wanted, stored).fixed.is_empty(),
-        _ => false,
-    };
-    ours && is_responsible(observed) && observed.desired.policy == DeletionPolicy::Delete
+    let Some(stored) = &registration.subscription.definition else { return false };
+    let adopts = |wanted| difference(wanted, stored).fixed.is_empty();
+    observed.desired.definition.as_ref().is_ok_and(adopts)
+        && !observed.successors.definitions.iter().any(adopts)
+        && is_responsible(observed)
+        && observed.desired.policy == DeletionPolicy::Delete
 }

@@ -22,8 +22,18 @@ pub struct Observed {
     pub store: StoreView,
     /// An older resource that specifies the same subscription.
     pub rival: Option<String>,
+    /// During a deletion: the other resources that specify the same subscription.
+    pub successors: Successors,
     /// The deployment of the sink, if there is one.
     pub sink: Option<SinkView>,
+}
+
+/// The resources that may take over the subscription of a deleted one, as after a change of its name.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub struct Successors {
+    pub definitions: Vec<v1::SubscriptionDefinition>,
+    /// The deletion is so recent that its commit may still create one.
+    pub are_awaited: bool,
 }
 
 /// The specification of a subscription.

@@ -147,6 +147,7 @@ impl World {
                 })),
             },
             rival: self.rival.then(|| "older".to_owned()),
+            successors: super::Successors::default(),
             sink: self.deployment.map(|(replicas, up)| SinkView {
                 ours: true,
                 replicas,

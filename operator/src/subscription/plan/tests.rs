@@ -28,6 +28,7 @@ fn wanted() -> Observed {
         status: SubscriptionStatus::default(),
         store: StoreView::Without,
         rival: None,
+        successors: Successors::default(),
         sink: None,
     }
 }
@@ -161,6 +162,19 @@ fn deletion_removes_subscription_from_store() {
     check(&deleted(drifted), &actions, Outcome::Working, reason::DELETING);
     let actions = ["DeleteSink", "Deregister", "RemoveFinalizer"];
     check(&deleted(delivering()), &actions, Outcome::Working, reason::DELETING);
+}
+
+#[test]
+fn renamed_resource_keeps_its_subscription() {
+    let mut observed = deleted(registered());
+    observed.successors.are_awaited = true;
+    check(&observed, &[], Outcome::Working, reason::DELETING);
+    observed.successors.definitions = vec![definition_of(json!({ "poolSize": 7 }))];
+    check(&observed, &["RemoveFinalizer"], Outcome::Working, reason::DELETING);
+    // This one could not adopt the subscription.
+    let definitions = vec![definition_of(json!({ "keyExpression": "event.id" }))];
+    observed.successors = Successors { definitions, are_awaited: false };
+    check(&observed, &["Deregister", "RemoveFinalizer"], Outcome::Working, reason::DELETING);
 }
 
 #[test]
