@@ -97,6 +97,8 @@ pub const GROWTH_STEP_DEFAULT: &str = "20%";
         .message("metadata.name must start with a letter and consist of lower-case letters, digits and '-': Services are named after it"),
     validation = Rule::new("!has(self.spec.readReplicas) || size(self.metadata.name) <= 47")
         .message("metadata.name must have at most 47 characters with spec.readReplicas: their StatefulSet is <name>-read"),
+    validation = Rule::new("quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(oldSelf.status) && has(oldSelf.status.storage) && has(oldSelf.status.storage.acceptedSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storage.acceptedSize)) >= 0)")
+        .message("storage.size can grow but never shrink: Kubernetes cannot shrink volumes. A size that the claims have not got can be taken back to status.storage.acceptedSize"),
     validation = Rule::new("has(self.spec.restoreFrom) == has(oldSelf.spec.restoreFrom) && (!has(self.spec.restoreFrom) || self.spec.restoreFrom == oldSelf.spec.restoreFrom)")
         .message("spec.restoreFrom is immutable: only a new store can be restored"),
     validation = Rule::new("!has(self.spec.standby) || (has(self.spec.restoreFrom) && !has(self.spec.restoreFrom.position) && !has(self.spec.restoreFrom.time) && !has(self.spec.restoreFrom.backupID))")
@@ -288,8 +290,6 @@ fn replicas_default() -> i32 {
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
-    validation = Rule::new("quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0")
-        .message("storage.size can grow but never shrink: Kubernetes cannot shrink volumes"),
     validation = Rule::new("quantity(self.size).isGreaterThan(quantity('0'))")
         .message("storage.size must be greater than zero"),
     validation = Rule::new("!has(self.autoGrow) || quantity(self.autoGrow.maxSize).compareTo(quantity(self.size)) >= 0")
@@ -438,9 +438,9 @@ pub struct Scheduling {
     #[schemars(schema_with = "schema::tolerations")]
     pub tolerations: Vec<Toleration>,
 
-    /// Affinity, as in a pod. It replaces the rules that follow from `antiAffinity`.
+    /// Affinity, as in a pod. Its `podAntiAffinity` replaces `antiAffinity: Preferred`, and is added to `Required`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(schema_with = "schema::free_form")]
+    #[schemars(schema_with = "schema::affinity")]
     pub affinity: Option<Affinity>,
 
     /// Whether two pods of the store may run on the same Kubernetes node. `Preferred`: only if there is no other node

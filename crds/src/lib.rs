@@ -45,7 +45,7 @@ pub use remediation::{
 pub use retention::{HeldEvent, RetentionRule, RetentionSpec, RetentionStatus, RetentionWindow};
 pub use security::{
     AccessMode, AccessSpec, Grant, Grantee, IssuerRef, MemberTls, OidcGrantee, OidcProvider,
-    PlainText, SecurityStatus, TlsSpec,
+    PlainText, SecurityStatus, TlsSpec, UnspecifiedSecurity,
 };
 pub use standby::{StandbySpec, StandbyStatus};
 pub use status::{

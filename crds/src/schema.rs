@@ -1,15 +1,16 @@
-//! Schemas of Kubernetes types, reduced to what the resources of this crate need.
-//!
-//! The complete generated schemas would make each definition ten times as long. The API server checks the omitted parts
-//! when the operator applies the objects that contain them.
+//! Schemas of the fields whose Rust types have none, or one that the API server would refuse.
 
+mod embedded;
+
+pub use embedded::{affinity, network_peers, tolerations, topology_spread_constraints};
 use schemars::{Schema, SchemaGenerator, json_schema};
 
-/// A Kubernetes quantity: `10Gi`, `500m`, `2`.
+/// A Kubernetes quantity: `10Gi`, `500m`, `2`, `0.5`. Only a schema without a type accepts both texts and fractions.
 pub fn quantity(_: &mut SchemaGenerator) -> Schema {
     json_schema!({
         "pattern": QUANTITY_PATTERN,
-        "x-kubernetes-int-or-string": true,
+        "minimum": 0,
+        "x-kubernetes-preserve-unknown-fields": true,
     })
 }
 
@@ -43,74 +44,6 @@ pub fn growth_step(_: &mut SchemaGenerator) -> Schema {
 /// An object with any fields.
 pub fn free_form(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
-}
-
-/// A list of `core/v1` tolerations.
-pub fn tolerations(_: &mut SchemaGenerator) -> Schema {
-    json_schema!({
-        "type": "array",
-        "items": {
-            "type": "object",
-            "properties": {
-                "effect": {
-                    "type": "string",
-                    "enum": ["NoSchedule", "PreferNoSchedule", "NoExecute"],
-                },
-                "key": { "type": "string" },
-                "operator": { "type": "string", "enum": ["Exists", "Equal", "Lt", "Gt"] },
-                "tolerationSeconds": { "type": "integer", "format": "int64" },
-                "value": { "type": "string" },
-            },
-        },
-    })
-}
-
-/// A list of `core/v1` topology spread constraints.
-pub fn topology_spread_constraints(_: &mut SchemaGenerator) -> Schema {
-    let policy = json_schema!({ "type": "string", "enum": ["Honor", "Ignore"] });
-    json_schema!({
-        "type": "array",
-        "items": {
-            "type": "object",
-            "required": ["maxSkew", "topologyKey", "whenUnsatisfiable"],
-            "properties": {
-                "labelSelector": { "type": "object", "x-kubernetes-preserve-unknown-fields": true },
-                "matchLabelKeys": { "type": "array", "items": { "type": "string" } },
-                "maxSkew": { "type": "integer", "format": "int32", "minimum": 1 },
-                "minDomains": { "type": "integer", "format": "int32", "minimum": 1 },
-                "nodeAffinityPolicy": policy,
-                "nodeTaintsPolicy": policy,
-                "topologyKey": { "type": "string", "minLength": 1 },
-                "whenUnsatisfiable": {
-                    "type": "string",
-                    "enum": ["DoNotSchedule", "ScheduleAnyway"],
-                },
-            },
-        },
-    })
-}
-
-/// A list of `networking.k8s.io/v1` peers.
-pub fn network_peers(_: &mut SchemaGenerator) -> Schema {
-    let labels = json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true });
-    json_schema!({
-        "type": "array",
-        "items": {
-            "type": "object",
-            "properties": {
-                "ipBlock": {
-                    "type": "object",
-                    "required": ["cidr"],
-                    "properties": {
-                        "cidr": { "type": "string" },
-                        "except": { "type": "array", "items": { "type": "string" } },
-                    },
-                },
-                "namespaceSelector": labels,
-                "podSelector": labels,
-            },
-        },
-    })
 }
 
 /// A list of `meta/v1` conditions, merged by type.

@@ -19,7 +19,7 @@ use crate::{duration, schema};
 )]
 pub struct TlsSpec {
     /// Whether clients may connect without TLS: `Allowed` or `Refused`. Absent: the store keeps its current setting,
-    /// which `status.security` shows. New stores begin with `Refused`.
+    /// or returns to a stricter one from before this field was set. New stores begin with `Refused`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub plain_text: Option<PlainText>,
 
@@ -78,7 +78,9 @@ impl TlsSpec {
 }
 
 /// Whether clients may connect without TLS.
-#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(
+    JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord,
+)]
 pub enum PlainText {
     /// Clients may connect with and without TLS.
     Allowed,
@@ -109,7 +111,8 @@ pub struct IssuerRef {
 pub struct AccessSpec {
     /// `Required`: each call needs credentials and a grant. `Optional`: calls without credentials may do everything and
     /// are counted; calls with credentials need a grant. `Disabled`: all calls may do everything. Absent: the store
-    /// keeps its current setting, which `status.security` shows. New stores begin with `Required`.
+    /// keeps its current setting, or returns to a stricter one from before this field was set. New stores begin with
+    /// `Required`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub mode: Option<AccessMode>,
 
@@ -137,7 +140,9 @@ impl AccessSpec {
 }
 
 /// Whether calls need credentials.
-#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(
+    JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord,
+)]
 pub enum AccessMode {
     /// Credentials are ignored, and all calls may do everything.
     Disabled,
@@ -263,6 +268,10 @@ pub struct SecurityStatus {
     pub plain_text: PlainText,
     /// Whether calls need credentials: `Disabled`, `Optional` or `Required`.
     pub mode: AccessMode,
+    /// The last settings that the store had without `spec.tls.plainText` and `spec.access.mode`. When you remove such a
+    /// field, the store becomes at least that strict.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub unspecified: Option<UnspecifiedSecurity>,
     /// The number of open client connections without TLS.
     #[serde(default)]
     #[schemars(schema_with = "schema::count")]
@@ -299,6 +308,16 @@ pub struct SecurityStatus {
     /// The users for whom the operator has written a Secret.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub users: Vec<String>,
+}
+
+/// The settings of a store from the time before its specification named them.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct UnspecifiedSecurity {
+    /// The setting without `spec.tls.plainText`.
+    pub plain_text: PlainText,
+    /// The setting without `spec.access.mode`.
+    pub mode: AccessMode,
 }
 
 /// How far the members of a store use TLS with each other.

@@ -189,6 +189,10 @@ pub struct StorageStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::volume_size")]
     pub size: Option<Quantity>,
+    /// The last value of `spec.storage.size` that all claims have requested. A later one can be taken back to it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::volume_size")]
+    pub accepted_size: Option<Quantity>,
     /// The current size of the smallest volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::volume_size")]

@@ -1,8 +1,9 @@
-//! The gateway on Kubernetes. It reads `EventStore`s and no other object.
+//! The gateway on Kubernetes. It reads `EventStore`s and no other object, and serves no unreadable one.
 
 use std::pin::pin;
 
 use futures::{StreamExt as _, stream};
+use kube::core::DeserializeGuard;
 use kube::runtime::{WatchStreamExt as _, reflector, watcher};
 use kube::{Api, Client, ResourceExt as _};
 use reckon_api::{Reason, v1};
@@ -33,7 +34,7 @@ pub async fn run(
     options: Options,
     stop: impl Future<Output = ()>,
 ) -> Result<(), StartError> {
-    let apis: Vec<Api<EventStore>> = match namespaces {
+    let apis: Vec<Api<DeserializeGuard<EventStore>>> = match namespaces {
         [] => vec![Api::all(client.clone())],
         some => some.iter().map(|namespace| Api::namespaced(client.clone(), namespace)).collect(),
     };
@@ -53,7 +54,9 @@ pub async fn run(
                 Ok(watcher::Event::Init | watcher::Event::InitApply(_)) => {}
                 Ok(event) => {
                     let stores = caches.iter().flat_map(reflector::Store::state);
-                    directory.replace(stores.map(|store| entry(&store, options.open_stores)));
+                    let entries = stores
+                        .filter_map(|it| Some(entry(it.0.as_ref().ok()?, options.open_stores)));
+                    directory.replace(entries);
                     unlisted =
                         unlisted.saturating_sub(matches!(event, watcher::Event::InitDone).into());
                     if unlisted == 0 {

@@ -20,4 +20,5 @@ pub mod run;
 pub mod store;
 pub mod subscription;
 pub mod uninstall;
+pub mod unreadable;
 mod validity;

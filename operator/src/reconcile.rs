@@ -36,7 +36,7 @@ pub const SETTLED: Duration = Duration::from_secs(5);
 /// The backoff after the first failure. It doubles with each further failure.
 const BACKOFF_MIN: Duration = Duration::from_millis(500);
 /// The maximum backoff.
-const BACKOFF_MAX: Duration = Duration::from_mins(1);
+pub const BACKOFF_MAX: Duration = Duration::from_mins(1);
 
 /// Why a reconcile failed. `A` is the error of the resource's actions.
 #[derive(Debug, thiserror::Error)]
@@ -132,8 +132,13 @@ impl Reconciles {
     }
 
     /// Logs a failed reconcile, and returns when it is retried.
-    pub fn retry<A: ActionError>(&self, resource: &impl ResourceExt, error: &Error<A>) -> Action {
-        let delay = self.backoff(&resource.uid().unwrap_or_default());
+    pub fn retry<A: ActionError>(
+        &self,
+        resource: &impl ResourceExt,
+        error: &Error<A>,
+        delay_max: Duration,
+    ) -> Action {
+        let delay = self.backoff(&resource.uid().unwrap_or_default()).min(delay_max);
         warn!(
             kind = self.kind, name = resource.name_any(), namespace = resource.namespace(), %error,
             retryable = error.retryable(), "the reconcile failed; it is retried in {delay:?}"
@@ -145,7 +150,7 @@ impl Reconciles {
     fn backoff(&self, uid: &str) -> Duration {
         let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
         let count = failures.entry(uid.to_owned()).or_default();
-        let delay = BACKOFF_MIN.saturating_mul(1 << (*count).min(10)).min(BACKOFF_MAX);
+        let delay = BACKOFF_MIN.saturating_mul(1 << (*count).min(10));
         *count += 1;
         delay
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use k8s_openapi::NamespaceResourceScope;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, Preconditions};
+use kube::core::DeserializeGuard;
 use kube::{Client, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -111,6 +112,17 @@ pub async fn list<K: Namespaced>(
     }
 }
 
+/// Like [`list`], for the objects of a namespace that fit their type.
+pub async fn list_readable<K: Namespaced>(
+    client: &Client,
+    namespace: &str,
+    is_selected: impl Fn(&K) -> bool,
+) -> Result<Vec<K>, Error> {
+    let objects = api::<DeserializeGuard<K>>(client, namespace);
+    let listed = list(&objects, |it| it.0.as_ref().is_ok_and(&is_selected)).await?;
+    Ok(listed.into_iter().filter_map(|it| it.0.ok()).collect())
+}
+
 /// The metadata of the object with this name, if it exists.
 pub async fn metadata<K: Namespaced>(
     client: &Client,
@@ -150,15 +162,28 @@ where
     K: Namespaced,
     S: Serialize,
 {
-    let name = object.name_any();
+    apply_status_of(client, object.meta(), status).await
+}
+
+/// Like [`apply_status`], for an object of which only the metadata is known.
+pub async fn apply_status_of<K, S>(
+    client: &Client,
+    object: &ObjectMeta,
+    status: &S,
+) -> Result<K, Error>
+where
+    K: Namespaced,
+    S: Serialize,
+{
+    let name = object.name.clone().unwrap_or_default();
     let patch = json!({
         "apiVersion": K::api_version(&()),
         "kind": K::kind(&()),
-        "metadata": { "name": name, "resourceVersion": object.resource_version() },
+        "metadata": { "name": name, "resourceVersion": object.resource_version },
         "status": status,
     });
     let params = PatchParams::apply(FIELD_MANAGER).force();
-    let api: Api<K> = api(client, &object.namespace().unwrap_or_default());
+    let api: Api<K> = api(client, object.namespace.as_deref().unwrap_or_default());
     let applied = bounded(api.patch_status(&name, &params, &Patch::Apply(patch))).await?;
     failpoint::reach("Status", &K::kind(&()));
     Ok(applied)

@@ -4,6 +4,7 @@
 use std::time::Duration;
 
 use kube::api::Api;
+use kube::core::DeserializeGuard;
 use kube::{Client, ResourceExt};
 use reckon_crds::{EventStore, Subscription};
 use tracing::info;
@@ -26,9 +27,9 @@ pub async fn remove_finalizers(client: &Client, namespaces: &[String]) -> Result
     while clean_passes < 2 {
         let mut removed = 0;
         for namespace in &namespaces {
-            let stores: Api<EventStore> = api(client, *namespace);
+            let stores: Api<DeserializeGuard<EventStore>> = api(client, *namespace);
             removed += remove_finalizer(client, &stores, FINALIZER).await?;
-            let subscriptions: Api<Subscription> = api(client, *namespace);
+            let subscriptions: Api<DeserializeGuard<Subscription>> = api(client, *namespace);
             removed += remove_finalizer(client, &subscriptions, SUBSCRIPTION_FINALIZER).await?;
         }
         info!(removed, "removed finalizers");

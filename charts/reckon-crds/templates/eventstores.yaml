@@ -614,9 +614,85 @@ spec:
                           - cidr
                           type: object
                         namespaceSelector:
+                          anyOf:
+                          - maxProperties: 1
+                            required:
+                            - matchLabels
+                          - maxProperties: 1
+                            required:
+                            - matchExpressions
+                          - maxProperties: 2
+                            required:
+                            - matchExpressions
+                            - matchLabels
+                          - maxProperties: 0
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         podSelector:
+                          anyOf:
+                          - maxProperties: 1
+                            required:
+                            - matchLabels
+                          - maxProperties: 1
+                            required:
+                            - matchExpressions
+                          - maxProperties: 2
+                            required:
+                            - matchExpressions
+                            - matchLabels
+                          - maxProperties: 0
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                       type: object
@@ -639,9 +715,85 @@ spec:
                           - cidr
                           type: object
                         namespaceSelector:
+                          anyOf:
+                          - maxProperties: 1
+                            required:
+                            - matchLabels
+                          - maxProperties: 1
+                            required:
+                            - matchExpressions
+                          - maxProperties: 2
+                            required:
+                            - matchExpressions
+                            - matchLabels
+                          - maxProperties: 0
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         podSelector:
+                          anyOf:
+                          - maxProperties: 1
+                            required:
+                            - matchLabels
+                          - maxProperties: 1
+                            required:
+                            - matchExpressions
+                          - maxProperties: 2
+                            required:
+                            - matchExpressions
+                            - matchLabels
+                          - maxProperties: 0
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                       type: object
@@ -712,14 +864,16 @@ spec:
                     properties:
                       limits:
                         additionalProperties:
+                          minimum: 0.0
                           pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
-                          x-kubernetes-int-or-string: true
+                          x-kubernetes-preserve-unknown-fields: true
                         description: The most resources that the container may use.
                         type: object
                       requests:
                         additionalProperties:
+                          minimum: 0.0
                           pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
-                          x-kubernetes-int-or-string: true
+                          x-kubernetes-preserve-unknown-fields: true
                         description: The resources that Kubernetes reserves for the container.
                         type: object
                     type: object
@@ -730,9 +884,570 @@ spec:
                     nullable: true
                     properties:
                       affinity:
-                        description: Affinity, as in a pod. It replaces the rules that follow from `antiAffinity`.
+                        description: "Affinity, as in a pod. Its `podAntiAffinity` replaces `antiAffinity: Preferred`, and is added to `Required`."
+                        properties:
+                          nodeAffinity:
+                            properties:
+                              preferredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    preference:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                - Gt
+                                                - Lt
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchFields:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                - Gt
+                                                - Lt
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                      type: object
+                                    weight:
+                                      format: int32
+                                      maximum: 100.0
+                                      minimum: 1.0
+                                      type: integer
+                                  required:
+                                  - preference
+                                  - weight
+                                  type: object
+                                type: array
+                              requiredDuringSchedulingIgnoredDuringExecution:
+                                properties:
+                                  nodeSelectorTerms:
+                                    items:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                - Gt
+                                                - Lt
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchFields:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                - Gt
+                                                - Lt
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                      type: object
+                                    type: array
+                                required:
+                                - nodeSelectorTerms
+                                type: object
+                            type: object
+                          podAffinity:
+                            properties:
+                              preferredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    podAffinityTerm:
+                                      properties:
+                                        labelSelector:
+                                          anyOf:
+                                          - maxProperties: 1
+                                            required:
+                                            - matchLabels
+                                          - maxProperties: 1
+                                            required:
+                                            - matchExpressions
+                                          - maxProperties: 2
+                                            required:
+                                            - matchExpressions
+                                            - matchLabels
+                                          - maxProperties: 0
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    enum:
+                                                    - In
+                                                    - NotIn
+                                                    - Exists
+                                                    - DoesNotExist
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        matchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        mismatchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        namespaceSelector:
+                                          anyOf:
+                                          - maxProperties: 1
+                                            required:
+                                            - matchLabels
+                                          - maxProperties: 1
+                                            required:
+                                            - matchExpressions
+                                          - maxProperties: 2
+                                            required:
+                                            - matchExpressions
+                                            - matchLabels
+                                          - maxProperties: 0
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    enum:
+                                                    - In
+                                                    - NotIn
+                                                    - Exists
+                                                    - DoesNotExist
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        namespaces:
+                                          items:
+                                            type: string
+                                          type: array
+                                        topologyKey:
+                                          type: string
+                                      required:
+                                      - topologyKey
+                                      type: object
+                                    weight:
+                                      format: int32
+                                      maximum: 100.0
+                                      minimum: 1.0
+                                      type: integer
+                                  required:
+                                  - podAffinityTerm
+                                  - weight
+                                  type: object
+                                type: array
+                              requiredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    labelSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    matchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    mismatchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    namespaceSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    namespaces:
+                                      items:
+                                        type: string
+                                      type: array
+                                    topologyKey:
+                                      type: string
+                                  required:
+                                  - topologyKey
+                                  type: object
+                                type: array
+                            type: object
+                          podAntiAffinity:
+                            properties:
+                              preferredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    podAffinityTerm:
+                                      properties:
+                                        labelSelector:
+                                          anyOf:
+                                          - maxProperties: 1
+                                            required:
+                                            - matchLabels
+                                          - maxProperties: 1
+                                            required:
+                                            - matchExpressions
+                                          - maxProperties: 2
+                                            required:
+                                            - matchExpressions
+                                            - matchLabels
+                                          - maxProperties: 0
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    enum:
+                                                    - In
+                                                    - NotIn
+                                                    - Exists
+                                                    - DoesNotExist
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        matchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        mismatchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        namespaceSelector:
+                                          anyOf:
+                                          - maxProperties: 1
+                                            required:
+                                            - matchLabels
+                                          - maxProperties: 1
+                                            required:
+                                            - matchExpressions
+                                          - maxProperties: 2
+                                            required:
+                                            - matchExpressions
+                                            - matchLabels
+                                          - maxProperties: 0
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    enum:
+                                                    - In
+                                                    - NotIn
+                                                    - Exists
+                                                    - DoesNotExist
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        namespaces:
+                                          items:
+                                            type: string
+                                          type: array
+                                        topologyKey:
+                                          type: string
+                                      required:
+                                      - topologyKey
+                                      type: object
+                                    weight:
+                                      format: int32
+                                      maximum: 100.0
+                                      minimum: 1.0
+                                      type: integer
+                                  required:
+                                  - podAffinityTerm
+                                  - weight
+                                  type: object
+                                type: array
+                              requiredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    labelSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    matchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    mismatchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    namespaceSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    namespaces:
+                                      items:
+                                        type: string
+                                      type: array
+                                    topologyKey:
+                                      type: string
+                                  required:
+                                  - topologyKey
+                                  type: object
+                                type: array
+                            type: object
                         type: object
-                        x-kubernetes-preserve-unknown-fields: true
                       antiAffinity:
                         default: Preferred
                         description: |-
@@ -788,6 +1503,44 @@ spec:
                         items:
                           properties:
                             labelSelector:
+                              anyOf:
+                              - maxProperties: 1
+                                required:
+                                - matchLabels
+                              - maxProperties: 1
+                                required:
+                                - matchExpressions
+                              - maxProperties: 2
+                                required:
+                                - matchExpressions
+                                - matchLabels
+                              - maxProperties: 0
+                              properties:
+                                matchExpressions:
+                                  items:
+                                    properties:
+                                      key:
+                                        type: string
+                                      operator:
+                                        enum:
+                                        - In
+                                        - NotIn
+                                        - Exists
+                                        - DoesNotExist
+                                        type: string
+                                      values:
+                                        items:
+                                          type: string
+                                        type: array
+                                    required:
+                                    - key
+                                    - operator
+                                    type: object
+                                  type: array
+                                matchLabels:
+                                  additionalProperties:
+                                    type: string
+                                  type: object
                               type: object
                               x-kubernetes-preserve-unknown-fields: true
                             matchLabelKeys:
@@ -891,14 +1644,16 @@ spec:
                 properties:
                   limits:
                     additionalProperties:
+                      minimum: 0.0
                       pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
-                      x-kubernetes-int-or-string: true
+                      x-kubernetes-preserve-unknown-fields: true
                     description: The most resources that the container may use.
                     type: object
                   requests:
                     additionalProperties:
+                      minimum: 0.0
                       pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
-                      x-kubernetes-int-or-string: true
+                      x-kubernetes-preserve-unknown-fields: true
                     description: The resources that Kubernetes reserves for the container.
                     type: object
                 type: object
@@ -1085,9 +1840,570 @@ spec:
                 description: On which Kubernetes nodes the pods may run.
                 properties:
                   affinity:
-                    description: Affinity, as in a pod. It replaces the rules that follow from `antiAffinity`.
+                    description: "Affinity, as in a pod. Its `podAntiAffinity` replaces `antiAffinity: Preferred`, and is added to `Required`."
+                    properties:
+                      nodeAffinity:
+                        properties:
+                          preferredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                preference:
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            - Exists
+                                            - DoesNotExist
+                                            - Gt
+                                            - Lt
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                    matchFields:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            - Exists
+                                            - DoesNotExist
+                                            - Gt
+                                            - Lt
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                  type: object
+                                weight:
+                                  format: int32
+                                  maximum: 100.0
+                                  minimum: 1.0
+                                  type: integer
+                              required:
+                              - preference
+                              - weight
+                              type: object
+                            type: array
+                          requiredDuringSchedulingIgnoredDuringExecution:
+                            properties:
+                              nodeSelectorTerms:
+                                items:
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            - Exists
+                                            - DoesNotExist
+                                            - Gt
+                                            - Lt
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                    matchFields:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            - Exists
+                                            - DoesNotExist
+                                            - Gt
+                                            - Lt
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                  type: object
+                                type: array
+                            required:
+                            - nodeSelectorTerms
+                            type: object
+                        type: object
+                      podAffinity:
+                        properties:
+                          preferredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                podAffinityTerm:
+                                  properties:
+                                    labelSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    matchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    mismatchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    namespaceSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    namespaces:
+                                      items:
+                                        type: string
+                                      type: array
+                                    topologyKey:
+                                      type: string
+                                  required:
+                                  - topologyKey
+                                  type: object
+                                weight:
+                                  format: int32
+                                  maximum: 100.0
+                                  minimum: 1.0
+                                  type: integer
+                              required:
+                              - podAffinityTerm
+                              - weight
+                              type: object
+                            type: array
+                          requiredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                labelSelector:
+                                  anyOf:
+                                  - maxProperties: 1
+                                    required:
+                                    - matchLabels
+                                  - maxProperties: 1
+                                    required:
+                                    - matchExpressions
+                                  - maxProperties: 2
+                                    required:
+                                    - matchExpressions
+                                    - matchLabels
+                                  - maxProperties: 0
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            - Exists
+                                            - DoesNotExist
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                    matchLabels:
+                                      additionalProperties:
+                                        type: string
+                                      type: object
+                                  type: object
+                                  x-kubernetes-preserve-unknown-fields: true
+                                matchLabelKeys:
+                                  items:
+                                    type: string
+                                  type: array
+                                mismatchLabelKeys:
+                                  items:
+                                    type: string
+                                  type: array
+                                namespaceSelector:
+                                  anyOf:
+                                  - maxProperties: 1
+                                    required:
+                                    - matchLabels
+                                  - maxProperties: 1
+                                    required:
+                                    - matchExpressions
+                                  - maxProperties: 2
+                                    required:
+                                    - matchExpressions
+                                    - matchLabels
+                                  - maxProperties: 0
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            - Exists
+                                            - DoesNotExist
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                    matchLabels:
+                                      additionalProperties:
+                                        type: string
+                                      type: object
+                                  type: object
+                                  x-kubernetes-preserve-unknown-fields: true
+                                namespaces:
+                                  items:
+                                    type: string
+                                  type: array
+                                topologyKey:
+                                  type: string
+                              required:
+                              - topologyKey
+                              type: object
+                            type: array
+                        type: object
+                      podAntiAffinity:
+                        properties:
+                          preferredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                podAffinityTerm:
+                                  properties:
+                                    labelSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    matchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    mismatchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    namespaceSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    namespaces:
+                                      items:
+                                        type: string
+                                      type: array
+                                    topologyKey:
+                                      type: string
+                                  required:
+                                  - topologyKey
+                                  type: object
+                                weight:
+                                  format: int32
+                                  maximum: 100.0
+                                  minimum: 1.0
+                                  type: integer
+                              required:
+                              - podAffinityTerm
+                              - weight
+                              type: object
+                            type: array
+                          requiredDuringSchedulingIgnoredDuringExecution:
+                            items:
+                              properties:
+                                labelSelector:
+                                  anyOf:
+                                  - maxProperties: 1
+                                    required:
+                                    - matchLabels
+                                  - maxProperties: 1
+                                    required:
+                                    - matchExpressions
+                                  - maxProperties: 2
+                                    required:
+                                    - matchExpressions
+                                    - matchLabels
+                                  - maxProperties: 0
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            - Exists
+                                            - DoesNotExist
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                    matchLabels:
+                                      additionalProperties:
+                                        type: string
+                                      type: object
+                                  type: object
+                                  x-kubernetes-preserve-unknown-fields: true
+                                matchLabelKeys:
+                                  items:
+                                    type: string
+                                  type: array
+                                mismatchLabelKeys:
+                                  items:
+                                    type: string
+                                  type: array
+                                namespaceSelector:
+                                  anyOf:
+                                  - maxProperties: 1
+                                    required:
+                                    - matchLabels
+                                  - maxProperties: 1
+                                    required:
+                                    - matchExpressions
+                                  - maxProperties: 2
+                                    required:
+                                    - matchExpressions
+                                    - matchLabels
+                                  - maxProperties: 0
+                                  properties:
+                                    matchExpressions:
+                                      items:
+                                        properties:
+                                          key:
+                                            type: string
+                                          operator:
+                                            enum:
+                                            - In
+                                            - NotIn
+                                            - Exists
+                                            - DoesNotExist
+                                            type: string
+                                          values:
+                                            items:
+                                              type: string
+                                            type: array
+                                        required:
+                                        - key
+                                        - operator
+                                        type: object
+                                      type: array
+                                    matchLabels:
+                                      additionalProperties:
+                                        type: string
+                                      type: object
+                                  type: object
+                                  x-kubernetes-preserve-unknown-fields: true
+                                namespaces:
+                                  items:
+                                    type: string
+                                  type: array
+                                topologyKey:
+                                  type: string
+                              required:
+                              - topologyKey
+                              type: object
+                            type: array
+                        type: object
                     type: object
-                    x-kubernetes-preserve-unknown-fields: true
                   antiAffinity:
                     default: Preferred
                     description: |-
@@ -1143,6 +2459,44 @@ spec:
                     items:
                       properties:
                         labelSelector:
+                          anyOf:
+                          - maxProperties: 1
+                            required:
+                            - matchLabels
+                          - maxProperties: 1
+                            required:
+                            - matchExpressions
+                          - maxProperties: 2
+                            required:
+                            - matchExpressions
+                            - matchLabels
+                          - maxProperties: 0
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    enum:
+                                    - In
+                                    - NotIn
+                                    - Exists
+                                    - DoesNotExist
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                         matchLabelKeys:
@@ -1380,8 +2734,6 @@ spec:
                 - size
                 type: object
                 x-kubernetes-validations:
-                - message: "storage.size can grow but never shrink: Kubernetes cannot shrink volumes"
-                  rule: quantity(self.size).compareTo(quantity(oldSelf.size)) >= 0
                 - message: storage.size must be greater than zero
                   rule: quantity(self.size).isGreaterThan(quantity('0'))
                 - message: storage.autoGrow.maxSize must be at least storage.size
@@ -2355,6 +3707,29 @@ spec:
                   tls:
                     description: Whether all members accept TLS and tokens.
                     type: boolean
+                  unspecified:
+                    description: |-
+                      The last settings that the store had without `spec.tls.plainText` and `spec.access.mode`. When you remove such a
+                      field, the store becomes at least that strict.
+                    nullable: true
+                    properties:
+                      mode:
+                        description: The setting without `spec.access.mode`.
+                        enum:
+                        - Disabled
+                        - Optional
+                        - Required
+                        type: string
+                      plainText:
+                        description: The setting without `spec.tls.plainText`.
+                        enum:
+                        - Allowed
+                        - Refused
+                        type: string
+                    required:
+                    - mode
+                    - plainText
+                    type: object
                   users:
                     description: The users for whom the operator has written a Secret.
                     items:
@@ -2413,6 +3788,14 @@ spec:
                 description: The volumes of the nodes.
                 nullable: true
                 properties:
+                  acceptedSize:
+                    description: >-
+                      The last value of `spec.storage.size` that all claims have requested. A later
+                      one can be taken back to it.
+                    maxLength: 32
+                    minLength: 1
+                    pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
+                    type: string
                   capacity:
                     description: The current size of the smallest volume.
                     maxLength: 32
@@ -2464,6 +3847,12 @@ spec:
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
         - message: "metadata.name must have at most 47 characters with spec.readReplicas: their StatefulSet is <name>-read"
           rule: "!has(self.spec.readReplicas) || size(self.metadata.name) <= 47"
+        - message: "storage.size can grow but never shrink: Kubernetes cannot shrink volumes. A size that the claims have not got can be taken back to status.storage.acceptedSize"
+          rule: >-
+            quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size))
+            >= 0 || (has(oldSelf.status) && has(oldSelf.status.storage) &&
+            has(oldSelf.status.storage.acceptedSize) &&
+            quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storage.acceptedSize)) >= 0)
         - message: "spec.restoreFrom is immutable: only a new store can be restored"
           rule: >-
             has(self.spec.restoreFrom) == has(oldSelf.spec.restoreFrom) &&

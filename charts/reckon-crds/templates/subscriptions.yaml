@@ -219,14 +219,16 @@ spec:
                     properties:
                       limits:
                         additionalProperties:
+                          minimum: 0.0
                           pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
-                          x-kubernetes-int-or-string: true
+                          x-kubernetes-preserve-unknown-fields: true
                         description: The most resources that the container may use.
                         type: object
                       requests:
                         additionalProperties:
+                          minimum: 0.0
                           pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
-                          x-kubernetes-int-or-string: true
+                          x-kubernetes-preserve-unknown-fields: true
                         description: The resources that Kubernetes reserves for the container.
                         type: object
                     type: object
@@ -571,14 +573,16 @@ spec:
                     properties:
                       limits:
                         additionalProperties:
+                          minimum: 0.0
                           pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
-                          x-kubernetes-int-or-string: true
+                          x-kubernetes-preserve-unknown-fields: true
                         description: The most resources that the container may use.
                         type: object
                       requests:
                         additionalProperties:
+                          minimum: 0.0
                           pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
-                          x-kubernetes-int-or-string: true
+                          x-kubernetes-preserve-unknown-fields: true
                         description: The resources that Kubernetes reserves for the container.
                         type: object
                     type: object

@@ -100,9 +100,10 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 - apiGroups: [policy]
   resources: [poddisruptionbudgets]
   verbs: [get, create, patch, delete]
+# The operator lists the events of a StatefulSet to quote why a pod was refused.
 - apiGroups: [events.k8s.io]
   resources: [events]
-  verbs: [create, patch]
+  verbs: [list, create, patch]
 {{- end }}
 
 {{/* The binding of an admission policy. Arguments: `list . POLICY BY-STORE`. If BY-STORE is true, the API server

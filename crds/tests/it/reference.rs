@@ -31,6 +31,9 @@ const KUBERNETES_TYPES: [(&str, &str, &str); 6] = [
     ("scheduling.topologySpreadConstraints", "TopologySpreadConstraint", "core"),
 ];
 
+/// The fields whose own fields only the reference of Kubernetes lists.
+const UNLISTED_TYPES: [&str; 4] = ["affinity", "labelSelector", "namespaceSelector", "podSelector"];
+
 /// The keywords of lower and upper limits, and their unit.
 const RANGES: [(&str, &str, &str); 4] = [
     ("minimum", "maximum", ""),
@@ -86,7 +89,9 @@ fn add_rows(parent: &str, schema: &Value, rows: &mut Vec<String>) {
             [format!("`{path}`"), type_name(field), default, meaning(&path, field), limits(field)];
         let cells = cells.map(|cell| cell.replace('\n', " ").replace('|', "\\|"));
         rows.push(format!("| {} |", cells.join(" | ")));
-        add_rows(&path, field, rows);
+        if !UNLISTED_TYPES.contains(&name.as_str()) {
+            add_rows(&path, field, rows);
+        }
     }
 }
 
@@ -108,7 +113,7 @@ fn type_name(field: &Value) -> String {
             format!("map of {}", type_name(&field["additionalProperties"]))
         }
         (Some("string"), Some(name)) | (Some(name), _) => name.to_owned(),
-        (None, _) if field["x-kubernetes-int-or-string"] == true => "quantity".to_owned(),
+        (None, _) if field["pattern"].is_string() => "quantity".to_owned(),
         (None, _) => "any".to_owned(),
     }
 }

@@ -84,6 +84,17 @@ fn storage_size_can_grow_but_not_shrink() {
     check_update(size("1Gi"), size("1G"), Some("never shrink"));
 }
 
+#[test]
+fn size_without_claims_can_be_taken_back() {
+    let refused = |store: &mut EventStore| {
+        size("100Gi")(store);
+        store.status =
+            serde_json::from_value(json!({ "storage": { "acceptedSize": "2Gi" } })).unwrap();
+    };
+    check_update(refused, size("2Gi"), None);
+    check_update(refused, size("1Gi"), Some("never shrink"));
+}
+
 /// Turns on automatic growth, with this step and maximum size.
 fn auto_grow(step: &str, max_size: &str) -> impl FnOnce(&mut EventStore) {
     let auto_grow = json!({ "step": step, "maxSize": max_size });

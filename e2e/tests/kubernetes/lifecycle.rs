@@ -36,6 +36,20 @@ pub async fn invalid_specifications_are_refused_with_a_reason(fixture: Arc<Fixtu
     // The form of a grant in the `access.yaml` of a node.
     let grant = "  access: {grants: [{to: {serviceAccount: checkout}, can: ['*'], on: ['*']}]}\n";
     refused(&manifest("orders", 3, grant), "scopes: Required value")?;
+    let client =
+        |peer: &str| manifest("orders", 3, &format!("  networkPolicy: {{clients: [{peer}]}}\n"));
+    refused(&client("{podSelector: {matchLabels: {access: true}}}"), "must be of type string")?;
+    refused(&client("{namespaceSelector: {team: shop}}"), "matchLabels: Required value")?;
+    let fractions = "  hibernate: true\n  resources: {requests: {cpu: 0.5}}\n";
+    let unreadable = fractions.replace("0.5", "true");
+    for (name, fields, reason) in
+        [("wrong", unreadable.as_str(), "Unreadable"), ("right", fractions, "Hibernated")]
+    {
+        fixture.kubernetes.apply(&fixture.namespace, &manifest(name, 1, fields))?;
+        wait_for_reason(&fixture, name, reason).await?;
+    }
+    fixture.kubernetes.apply(&fixture.namespace, &manifest("wrong", 1, fractions))?;
+    wait_for_reason(&fixture, "wrong", "Hibernated").await?;
     // Values that are valid in a new store, but cannot be changed later.
     fixture.kubernetes.apply(&fixture.namespace, &manifest("orders", 1, ""))?;
     refused(&manifest("orders", 1, "").replace("1Gi", "512Mi"), "never shrink")?;
@@ -47,6 +61,16 @@ pub async fn invalid_specifications_are_refused_with_a_reason(fixture: Arc<Fixtu
         let output = r#"--output=jsonpath={.status.conditions[?(@.type=="Ready")].message}"#;
         let message = fixture.kubectl(&["get", "evs", "misspelt", output]).await?;
         ensure!(message.contains("storage class absent does not exist"), "Ready: {message}");
+        Ok(Some(()))
+    })
+    .await
+}
+
+async fn wait_for_reason(fixture: &Fixture, store: &str, reason: &str) -> Result<()> {
+    wait_until(&format!("store {store} has the reason {reason}"), READY_LIMIT, || async {
+        let output = r#"--output=jsonpath={.status.conditions[?(@.type=="Ready")].reason}"#;
+        let found = fixture.kubectl(&["get", "evs", store, output]).await?;
+        ensure!(found == reason, "Ready: {found}");
         Ok(Some(()))
     })
     .await

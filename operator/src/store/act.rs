@@ -1,4 +1,4 @@
-//! The third step of a reconcile: carries out the plan in its order, and stops at the first failure.
+//! The third step of a reconcile: carries out the plan in its order. A failure stops only its [`Duty`].
 //!
 //! This module decides nothing. Every action carries the state that it was planned for (a UID, a resource version or a
 //! membership), and its receiver refuses it if that state has changed. Before each action the lease is checked.
@@ -29,7 +29,8 @@ use crate::store::backups::Work;
 use crate::store::context::{Context, KIND};
 use crate::store::observe::{self, Observation};
 use crate::store::plan::{
-    Action, Finding, ManagementMode, Plan, ReplicasPlan, reason, recent_growths, whole_seconds,
+    Action, Duty, Failures, Finding, ManagementMode, Plan, ReplicasPlan, reason, recent_growths,
+    whole_seconds,
 };
 use crate::store::report::{self, complete_remediation};
 use crate::store::resources::{self, ANNOTATION_CLUSTER_ID, FINALIZER, LABEL_ROLE};
@@ -179,29 +180,58 @@ pub async fn act(context: &Context, seen: &mut Observation, plan: &Plan) -> Resu
         Box::pin(claims::annotate(context, seen)).await;
         Box::pin(annotate_store(context, seen)).await;
     }
-    let secured = if is_managed && seen.observed.set.is_some() {
-        secure(context, seen).await
-    } else {
-        Ok(())
-    };
-    // A failure must not stop the repair of members. But new pods cannot start without their Secret.
+    let mut failed = Failed::default();
+    if is_managed && seen.observed.set.is_some() {
+        failed.note(Duty::Certificates, secure(context, seen).await)?;
+    }
+    // New pods cannot start without their Secret.
     let has_files =
-        secured.is_ok() || seen.observed.status.security.as_ref().is_some_and(|it| it.tls);
+        failed.first.is_none() || seen.observed.status.security.as_ref().is_some_and(|it| it.tls);
     if let Some(shape) = plan.shape.filter(|_| has_files) {
-        done.reshaped = Box::pin(apply_objects(context, seen, shape)).await?;
+        done.reshaped = match Box::pin(apply_objects(context, seen, shape)).await {
+            // The pods of a new store may belong to the owner of a taken name.
+            Err(error) if seen.observed.status.cluster_id.is_none() => return Err(error),
+            applied => failed.note(Duty::Objects, applied)?.unwrap_or(false),
+        };
     }
     for action in &plan.actions {
         if !context.leadership.holds() {
             return Err(Error::NotLeading);
         }
-        if secured.is_err() && matches!(action, Action::ReplaceSet { .. }) {
-            break;
+        if failed.duties.allow(action) {
+            let outcome = carry_out_and_announce(context, seen, action).await;
+            if failed.note(action.duty(), outcome)?.is_some() {
+                done.count += 1;
+                done.gone |= matches!(action, Action::RemoveFinalizer);
+            }
         }
-        carry_out_and_announce(context, seen, action).await?;
-        done.count += 1;
-        done.gone |= matches!(action, Action::RemoveFinalizer);
     }
-    secured.map(|()| done)
+    failed.first.map_or(Ok(done), Err)
+}
+
+/// The failures of a reconcile.
+#[derive(Default)]
+struct Failed {
+    duties: Failures,
+    /// The conditions report this one.
+    first: Option<Error>,
+}
+
+impl Failed {
+    /// Records a failure. Fails after a conflict, which shows that the whole plan is outdated.
+    fn note<T>(&mut self, duty: Duty, outcome: Result<T, Error>) -> Result<Option<T>, Error> {
+        match outcome {
+            Ok(value) => Ok(Some(value)),
+            Err(error) if error.conflict() && duty != Duty::Certificates => {
+                Err(self.first.take().unwrap_or(error))
+            }
+            Err(error) => {
+                self.duties.add(duty);
+                self.first.get_or_insert(error);
+                Ok(None)
+            }
+        }
+    }
 }
 
 /// Carries out the plan for the read replicas. A failure replaces its finding, and affects nothing else.

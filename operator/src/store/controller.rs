@@ -6,6 +6,7 @@ use std::time::Duration;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::Api;
+use kube::core::DeserializeGuard;
 use kube::runtime::Controller;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
@@ -18,8 +19,10 @@ use super::plan::{Outcome, Plan, plan};
 use super::resources::LABEL_STORE;
 use super::{act, definitions, observe, report, turns};
 use crate::reconcile::{
-    self, AFTER_ACTION, ActionError as _, SETTLED, WORKING, api, count_conditions, has_condition,
+    self, AFTER_ACTION, ActionError as _, BACKOFF_MAX, SETTLED, WORKING, api, count_conditions,
+    has_condition,
 };
+use crate::unreadable;
 
 /// The conditions by which metrics count stores.
 const COUNTED_CONDITIONS: [&str; 14] = [
@@ -51,6 +54,20 @@ pub type Error = reconcile::Error<act::Error>;
 pub async fn reconcile(cached: Arc<EventStore>, context: Arc<Context>) -> Result<Action, Error> {
     let uid = cached.uid().unwrap_or_default();
     context.reconciles.run_once(&uid, || run_once(&cached, &context)).await
+}
+
+async fn reconcile_if_readable(
+    watched: Arc<DeserializeGuard<EventStore>>,
+    context: Arc<Context>,
+) -> Result<Action, Error> {
+    match &watched.0 {
+        Ok(store) => reconcile(Arc::new(store.clone()), context).await,
+        Err(invalid) => {
+            // It must not keep other stores from their upgrade.
+            context.turns.end(&watched.uid().unwrap_or_default());
+            Ok(unreadable::report::<EventStore>(&context, &invalid.metadata).await)
+        }
+    }
 }
 
 async fn run_once(cached: &EventStore, context: &Context) -> Result<Action, Error> {
@@ -133,6 +150,11 @@ fn requeue_delay(plan: &Plan, changed: bool) -> Duration {
     }
 }
 
+/// The other duties of a store go on after a failed action, so they must not wait for a long backoff.
+const fn backoff_max(error: &Error) -> Duration {
+    if matches!(error, Error::Act(_)) { SETTLED } else { BACKOFF_MAX }
+}
+
 /// Reconciles the stores of one namespace, or of all, until the future is dropped. `watching` is a client for
 /// long-lived requests; `synced` is called when the initial lists are complete.
 pub async fn run(
@@ -141,7 +163,7 @@ pub async fn run(
     context: Arc<Context>,
     synced: impl FnOnce() + Send,
 ) {
-    let stores: Api<EventStore> = api(&watching, namespace);
+    let stores: Api<DeserializeGuard<EventStore>> = api(&watching, namespace);
     let sets: Api<StatefulSet> = api(&watching, namespace);
     let pods: Api<Pod> = api(&watching, namespace);
     let all = reconcile::watch_config();
@@ -155,8 +177,9 @@ pub async fn run(
         },
     );
     // A new sink waits for its grant.
-    let subscriptions: Api<Subscription> = api(&watching, namespace);
-    let controller = controller.watches(subscriptions, all, |one: Subscription| {
+    let subscriptions: Api<DeserializeGuard<Subscription>> = api(&watching, namespace);
+    let controller = controller.watches(subscriptions, all, |watched| {
+        let one = watched.0.ok()?;
         let status = one.status.as_ref();
         let is_ready =
             status.is_some_and(|it| has_condition(&it.conditions, condition::SINK_READY, "True"));
@@ -165,15 +188,20 @@ pub async fn run(
         is_new.then(|| ObjectRef::new(&one.spec.store_ref.name).within(&namespace))
     });
     let known = controller.store();
-    let missed = reconcile::while_any_is_new(known.clone(), |one| one.status.is_none());
+    let missed = reconcile::while_any_is_new(known.clone(), |one| {
+        one.0.as_ref().is_ok_and(|it| it.status.is_none())
+    });
     let reconciles = controller.reconcile_all_on(missed).run(
-        reconcile,
-        |store, error, context| context.reconciles.retry(&*store, error),
+        reconcile_if_readable,
+        |store, error, context| context.reconciles.retry(&*store, error, backoff_max(error)),
         Arc::clone(&context),
     );
-    let count = |stores: &[Arc<EventStore>]| {
-        let statuses = stores.iter().filter_map(|store| store.status.as_ref());
-        let conditions = statuses.map(|status| status.conditions.as_slice());
+    let of_unreadable = unreadable::counted_conditions();
+    let count = |stores: &[Arc<DeserializeGuard<EventStore>>]| {
+        let conditions = stores.iter().filter_map(|store| match &store.0 {
+            Ok(store) => Some(store.status.as_ref()?.conditions.as_slice()),
+            Err(_) => Some(of_unreadable.as_slice()),
+        });
         count_conditions(&COUNTED_CONDITIONS, &conditions, |name, status, count| {
             context.metrics.set_stores(name, status, count);
         });

@@ -6,6 +6,7 @@
 
 mod archive;
 mod read_replicas;
+mod refusals;
 mod retention;
 mod views;
 mod volumes;
@@ -152,11 +153,15 @@ pub async fn observe(
     let claim_views = volumes::claims(client, &store, &pods, &claims.items).await;
     let (credentials, secret) = credentials(client, &store, set.as_ref()).await?;
     let missing = MissingForBackups { secret, claim: missing_backup_claim(client, &store).await? };
+    let mut set_view = set.as_ref().map(set_view);
+    if let Some(view) = &mut set_view {
+        refusals::add_pod_refusal(client, namespace, view, &pods).await;
+    }
     let observed = Observed {
         now: Timestamp::now(),
         desired: desired(&store, &context.pods.node_image, missing),
         status,
-        set: set.as_ref().map(set_view),
+        set: set_view,
         pods,
         claims: claim_views,
         read_replicas: replicas.view,

@@ -171,8 +171,16 @@ fn storage(observed: &Observed, store: &EventStore) -> StorageStatus {
     let latch = store.status.as_ref().and_then(|status| status.storage.clone()).unwrap_or_default();
     let used = |claim: &&ClaimView| claim.ordinal < observed.desired.replicas;
     let sizes = observed.claims.iter().filter(used).map(|claim| claim.capacity_bytes);
+    let requests = observed.claims.iter().filter(used).map(|claim| claim.requested_bytes);
+    let accepted_size = match requests.min() {
+        Some(bytes) if bytes >= observed.desired.storage_bytes => {
+            Some(observed.desired.storage_size.clone())
+        }
+        smallest => latch.accepted_size.clone().or_else(|| smallest.map(quantity)),
+    };
     StorageStatus {
         size: Some(wanted_size(store)),
+        accepted_size,
         capacity: sizes.min().filter(|bytes| *bytes > 0).map(quantity),
         ..latch
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::Api;
+use kube::core::DeserializeGuard;
 use kube::runtime::Controller;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::ObjectRef;
@@ -19,12 +20,13 @@ use super::store_changes::StoreChanges;
 use super::stores::Stores;
 use super::{act, observe, report};
 use crate::reconcile::{
-    self, AFTER_ACTION, ActionError as _, Reconciles, SETTLED, WORKING, api, count_conditions,
-    has_condition,
+    self, AFTER_ACTION, ActionError as _, BACKOFF_MAX, Reconciles, SETTLED, WORKING, api,
+    count_conditions, has_condition,
 };
 use crate::requests;
 use crate::store::act::Applied;
 use crate::store::context::Context as Operator;
+use crate::unreadable;
 
 /// The kind of the resource, in metrics.
 pub const KIND: &str = "Subscription";
@@ -97,6 +99,18 @@ impl Context {
 pub async fn reconcile(cached: Arc<Subscription>, context: Arc<Context>) -> Result<Action, Error> {
     let uid = cached.uid().unwrap_or_default();
     context.reconciles.run_once(&uid, || run_once(&cached, &context)).await
+}
+
+async fn reconcile_if_readable(
+    watched: Arc<DeserializeGuard<Subscription>>,
+    context: Arc<Context>,
+) -> Result<Action, Error> {
+    match &watched.0 {
+        Ok(subscription) => reconcile(Arc::new(subscription.clone()), context).await,
+        Err(invalid) => {
+            Ok(unreadable::report::<Subscription>(&context.operator, &invalid.metadata).await)
+        }
+    }
 }
 
 async fn run_once(cached: &Subscription, context: &Context) -> Result<Action, Error> {
@@ -177,34 +191,42 @@ fn add_jitter(interval: Duration, uid: &str, now: Timestamp) -> Duration {
 /// Reconciles the subscriptions of one namespace, or of all, until the future is dropped. `watching` is a client for
 /// long-lived requests.
 pub async fn run(watching: Client, namespace: Option<&str>, context: Arc<Context>) {
-    let subscriptions: Api<Subscription> = api(&watching, namespace);
+    let subscriptions: Api<DeserializeGuard<Subscription>> = api(&watching, namespace);
     let deployments: Api<Deployment> = api(&watching, namespace);
-    let stores: Api<EventStore> = api(&watching, namespace);
+    let stores: Api<DeserializeGuard<EventStore>> = api(&watching, namespace);
     let all = reconcile::watch_config();
     let ours = all.clone().labels(LABEL_SUBSCRIPTION);
     let controller = Controller::new(subscriptions, all.clone()).owns(deployments, ours);
     let known = controller.store();
     let (watched, shared) = (known.clone(), Arc::clone(&context));
     let changes = StoreChanges::default();
-    let controller = controller.watches(stores, all, move |store: EventStore| {
+    let controller = controller.watches(stores, all, move |store| {
         let (name, namespace) = (store.name_any(), store.namespace());
-        if !changes.affects_subscriptions(store) {
+        if store.0.is_ok_and(|store| !changes.affects_subscriptions(store)) {
             return Vec::new();
         }
         shared.stores.forget(namespace.as_deref().unwrap_or_default(), &name);
         let mut own = watched.state();
-        own.retain(|one| one.metadata.namespace == namespace && one.spec.store_ref.name == name);
+        let is_own = |one: &Subscription| {
+            one.metadata.namespace == namespace && one.spec.store_ref.name == name
+        };
+        own.retain(|one| one.0.as_ref().is_ok_and(is_own));
         own.iter().map(|one| ObjectRef::from_obj(one.as_ref())).collect()
     });
-    let missed = reconcile::while_any_is_new(known.clone(), |one| one.status.is_none());
+    let missed = reconcile::while_any_is_new(known.clone(), |one| {
+        one.0.as_ref().is_ok_and(|it| it.status.is_none())
+    });
     let reconciles = controller.reconcile_all_on(missed).run(
-        reconcile,
-        |subscription, error, context| context.reconciles.retry(&*subscription, error),
+        reconcile_if_readable,
+        |subscription, error, context| context.reconciles.retry(&*subscription, error, BACKOFF_MAX),
         Arc::clone(&context),
     );
-    let count = |subscriptions: &[Arc<Subscription>]| {
-        let statuses = subscriptions.iter().filter_map(|one| one.status.as_ref());
-        let conditions = statuses.map(|status| status.conditions.as_slice());
+    let of_unreadable = unreadable::counted_conditions();
+    let count = |subscriptions: &[Arc<DeserializeGuard<Subscription>>]| {
+        let conditions = subscriptions.iter().filter_map(|one| match &one.0 {
+            Ok(one) => Some(one.status.as_ref()?.conditions.as_slice()),
+            Err(_) => Some(of_unreadable.as_slice()),
+        });
         count_conditions(&COUNTED_CONDITIONS, &conditions, |name, status, count| {
             context.operator.metrics.set_subscriptions(name, status, count);
         });

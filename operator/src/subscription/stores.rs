@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::ListParams;
+use kube::core::DeserializeGuard;
 use kube::{Client, ResourceExt};
 use reckon_crds::EventStore;
 use tokio::time::Instant;
@@ -103,16 +104,19 @@ impl Stores {
 }
 
 async fn locate(operator: &Operator, namespace: &str, name: &str) -> Result<Located, Error> {
-    let store = bounded(api::<EventStore>(&operator.client, namespace).get_opt(name)).await?;
+    let stores = api::<DeserializeGuard<EventStore>>(&operator.client, namespace);
+    let store = bounded(stores.get_opt(name)).await?.map(|it| it.0);
     let mut pods = Vec::new();
     let nodes = match &store {
         None => Err(StoreView::Missing),
-        Some(store) if store.metadata.deletion_timestamp.is_some() => Err(StoreView::Deleting),
-        Some(store) => {
+        Some(Err(_)) => Err(StoreView::Unreachable("its resource is unreadable.".to_owned())),
+        Some(Ok(store)) if store.metadata.deletion_timestamp.is_some() => Err(StoreView::Deleting),
+        Some(Ok(store)) => {
             pods = ready_pods(&operator.client, namespace, name).await?;
             find_nodes(operator, store, &pods).await.map_err(StoreView::Unreachable)
         }
     };
+    let store = store.and_then(Result::ok);
     Ok(Located { store, pods, nodes, outage: OnceLock::new(), at: Instant::now() })
 }
 

@@ -4,13 +4,14 @@ use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
 use kube::Client;
+use kube::core::DeserializeGuard;
 use kube::runtime::reflector::Store;
 use reckon_crds::Subscription;
 
 use crate::requests::{self, Error};
 
 /// The caches of running watches, by their namespace. `None`: all namespaces.
-type Caches = HashMap<Option<String>, Weak<Store<Subscription>>>;
+type Caches = HashMap<Option<String>, Weak<Store<DeserializeGuard<Subscription>>>>;
 
 /// Finds subscriptions without a request. A watch delivers changes in their order, so it has all resources that were
 /// created before one that it has delivered.
@@ -21,7 +22,11 @@ pub struct Watched {
 
 impl Watched {
     /// Uses the complete cache of a watch until the caller drops it.
-    pub fn register(&self, namespace: Option<&str>, cache: &Arc<Store<Subscription>>) {
+    pub fn register(
+        &self,
+        namespace: Option<&str>,
+        cache: &Arc<Store<DeserializeGuard<Subscription>>>,
+    ) {
         self.lock().insert(namespace.map(str::to_owned), Arc::downgrade(cache));
     }
 
@@ -30,23 +35,23 @@ impl Watched {
         self.lock().values().filter_map(Weak::upgrade).map(|cache| cache.len()).sum()
     }
 
-    /// The selected subscriptions of a namespace. They come from the API server until the watch has its first list.
+    /// The selected subscriptions of a namespace, if readable. They come from the API server until the watch has its first list.
     pub async fn find(
         &self,
         client: &Client,
         namespace: &str,
         is_selected: impl Fn(&Subscription) -> bool,
-    ) -> Result<Vec<Arc<Subscription>>, Error> {
+    ) -> Result<Vec<Subscription>, Error> {
         let scopes = [None, Some(namespace.to_owned())];
         let cache = scopes.iter().find_map(|scope| self.lock().get(scope)?.upgrade());
         let Some(cache) = cache else {
-            let listed = requests::list(&requests::api(client, namespace), is_selected).await?;
-            return Ok(listed.into_iter().map(Arc::new).collect());
+            return requests::list_readable(client, namespace, is_selected).await;
         };
-        let mut found = cache.state();
-        found
-            .retain(|one| one.metadata.namespace.as_deref() == Some(namespace) && is_selected(one));
-        Ok(found)
+        let all = cache.state();
+        let readable = all.iter().filter_map(|one| one.0.as_ref().ok());
+        let found = readable
+            .filter(|one| one.metadata.namespace.as_deref() == Some(namespace) && is_selected(one));
+        Ok(found.cloned().collect())
     }
 
     fn lock(&self) -> MutexGuard<'_, Caches> {

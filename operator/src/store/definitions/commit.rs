@@ -37,11 +37,10 @@ pub async fn awaited_subscriptions(
                 .is_some_and(|it| has_condition(&it.conditions, condition::REGISTERED, "True"))
     };
     let watched = context.subscriptions.find(&context.client, &namespace, is_awaited).await?;
-    let mut awaited = watched.iter().map(|one| one.name_any()).min();
+    let mut awaited = watched.iter().map(ResourceExt::name_any).min();
     if awaited.is_none() {
         // A watch can be late, so only the API server can permit a removal.
-        let listed =
-            requests::list(&requests::api(&context.client, &namespace), is_awaited).await?;
+        let listed = requests::list_readable(&context.client, &namespace, is_awaited).await?;
         awaited = listed.first().map(ResourceExt::name_any);
     }
     Ok(awaited.map(|name| format!("Subscription {name} is not registered yet.")))

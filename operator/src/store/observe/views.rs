@@ -223,6 +223,7 @@ pub(super) fn set_view(set: &StatefulSet) -> SetView {
         uid: set.uid().unwrap_or_default(),
         claim_bytes: claim_template(set).and_then(|claim| bytes(&claim.size)).unwrap_or(0),
         image: set.spec.as_ref().and_then(|spec| pod::node_image(spec.template.spec.as_ref())),
+        pod_refusal: None,
     }
 }
 

@@ -301,8 +301,10 @@ impl BackupPlanner<'_> {
         };
         let BackupMade { id, time, position, pruning_failure, .. } = made;
         let overdue = due_at.and_then(|due_at| due_at.saturating_add(OVERDUE_AFTER).ok());
-        let idle = self.observed.job.is_none();
-        if idle && overdue.is_some_and(|overdue| overdue < self.observed.now) {
+        // A hibernated store does not change, and makes no backups.
+        let is_missed = self.observed.job.is_none()
+            && self.observed.desired.mode != ManagementMode::Hibernation;
+        if is_missed && overdue.is_some_and(|overdue| overdue < self.observed.now) {
             let message = format!(
                 "A backup is overdue: no node could make it. The newest backup is {id} of {}.",
                 time.0

@@ -21,6 +21,9 @@ const REPLICATED_VOTERS_MIN: i32 = 3;
 
 /// Plans for a store that has no cluster id yet.
 pub fn plan(observed: &Observed) -> Plan {
+    if let Some(verdict) = standby::used_claims_verdict(observed) {
+        return Plan::idle(verdict);
+    }
     let of_standby = standby::plan(observed);
     // The pods of a standby are not ready, so a budget would block every drain.
     let voters = if of_standby.is_some() { 0 } else { observed.desired.replicas };

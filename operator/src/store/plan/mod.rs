@@ -12,6 +12,7 @@ mod archive;
 mod backup;
 mod continuous_backup;
 mod deletion;
+mod duty;
 mod formation;
 mod hibernation;
 mod level;
@@ -40,6 +41,7 @@ use reckon_crds::{BackupStatus, InitialisationIntent, Keep, Operation, Remediati
 pub use answers::Answers;
 pub use archive::ArchiveView;
 pub use backup::Backups;
+pub use duty::{Duty, Failures};
 pub use observed::{
     AutoGrow, BackupWanted, Checked, ClaimView, Desired, DiskView, Ended, Failure, FenceView,
     GrowthStep, Job, JobKind, LogId, ManagementMode, Member, Membership, NodeView, Observed,
@@ -63,7 +65,8 @@ pub use volumes::recent_growths;
 pub struct Plan {
     /// The numbers with which the objects are applied; `None`: the objects are not applied.
     pub shape: Option<Shape>,
-    /// The actions, in this order. After a failure the rest is skipped, and the next observation gives a new plan.
+    /// The actions, in this order. After a failure the rest of its [`Duty`] is skipped, and the next observation gives a
+    /// new plan.
     pub actions: Vec<Action>,
     /// The operation in progress, for the status.
     pub operation: Option<Operation>,
@@ -301,6 +304,7 @@ fn plan_existing(observed: &Observed) -> Plan {
     volumes::plan(observed, &mut plan);
     version::block_refused(observed, &mut plan);
     provisioning::report(observed, &mut plan);
+    restart::report_start_problems(observed, &mut plan.verdict);
     restart::report_damage(observed, &mut plan.verdict);
     if observed.set.as_ref().is_some_and(|set| set.deleting) {
         // If it were applied during its deletion, it might vanish or come back unchanged. Its pods keep running

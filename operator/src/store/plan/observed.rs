@@ -231,6 +231,8 @@ pub struct SetView {
     pub claim_bytes: u128,
     /// The image in its template.
     pub image: Option<String>,
+    /// While a pod is missing: why the API server has last refused one, for example because of a quota.
+    pub pod_refusal: Option<String>,
 }
 
 /// A pod of a store.

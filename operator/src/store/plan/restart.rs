@@ -85,17 +85,20 @@ pub(super) fn replace_broken_pods(observed: &Observed) -> Vec<Action> {
         .collect()
 }
 
-/// The next pod to replace, if all members are up.
+/// The next pod to replace, if all members are up. A ready pod also waits until all others are ready.
 fn next_pod_to_replace<'a>(store: &Store<'a>) -> Option<&'a PodView> {
     if !store.all_up() {
         return None;
     }
     let leader_id = store.membership.leader_id;
     let observed = store.observed;
-    observed.pods.iter().filter(|pod| is_due(observed, pod)).min_by_key(|pod| {
+    let next = observed.pods.iter().filter(|pod| is_due(observed, pod)).min_by_key(|pod| {
         let leads = pod.node.as_ref().is_some_and(|node| node.node_id == leader_id);
         (pod.node.is_some(), pod.ready, leads, -pod.ordinal)
-    })
+    })?;
+    // The Services lead only to ready pods, so a node that is up may still serve no client.
+    let mut pods = store.membership.members.iter().filter_map(|member| store.pod(member));
+    (!next.ready || pods.all(|pod| pod.ready)).then_some(next)
 }
 
 /// Whether a pod must be replaced.
@@ -199,6 +202,22 @@ pub(super) fn start_problems(observed: &Observed, pods: &[&str]) -> String {
     let start_problems =
         pods.filter_map(|pod| Some(format!("{}: {}.", pod.name, pod.start_problem.as_ref()?)));
     start_problems.collect::<Vec<_>>().join(" ")
+}
+
+/// Quotes Kubernetes about the pods that it does not create or start, unless the verdict does so already.
+pub(super) fn report_start_problems(observed: &Observed, verdict: &mut Verdict) {
+    if verdict.outcome != Outcome::Working {
+        return;
+    }
+    let pods = observed.pods.iter().filter(|pod| !pod.ready);
+    let problems = pods.map(|pod| start_problems(observed, &[&pod.name]));
+    let refusal = observed.set.as_ref().and_then(|set| set.pod_refusal.as_ref());
+    let refusal = refusal.map(|it| format!("A pod is missing, after this refusal: {it}."));
+    for problem in problems.chain(refusal) {
+        if !verdict.message.contains(problem.trim_end_matches('.')) {
+            verdict.message = format!("{} {problem}", verdict.message);
+        }
+    }
 }
 
 /// Names the damage of each pod until it has joined again.

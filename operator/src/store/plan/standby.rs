@@ -50,6 +50,20 @@ pub(super) fn plan(observed: &Observed) -> Option<(Vec<Action>, Verdict)> {
     Some((actions.collect(), verdict))
 }
 
+/// Refuses a new standby on the claims of a store. It must get no pods: their nodes would serve that store by themselves.
+/// With `promote`, the resource may be that of a promoted standby, created again on its own claims.
+pub(super) fn used_claims_verdict(observed: &Observed) -> Option<Verdict> {
+    let is_new = !observed.desired.had_store && !observed.desired.standby.as_ref()?.promote;
+    let used = observed.claims.iter().filter(|claim| is_new && claim.had_store);
+    let names: Vec<&str> = used.map(|claim| claim.name.as_str()).collect();
+    let message = format!(
+        "A standby needs empty volumes, but these claims belong to an earlier store of this name: {}. Give the \
+         standby another name, or delete them if you no longer need their events.",
+        names.join(", ")
+    );
+    (!names.is_empty()).then(|| Verdict::stalled(reason::VOLUMES_NOT_EMPTY, message))
+}
+
 /// No pod of a standby is ready, so only Kubernetes can tell a broken pod from one that has missed a request.
 fn replace_broken_pods(observed: &Observed) -> impl Iterator<Item = Action> {
     restart::replace_broken_pods(observed).into_iter().filter(|action| {

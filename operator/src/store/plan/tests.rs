@@ -133,6 +133,7 @@ fn set(replicas: i32) -> SetView {
         update_revision: Some("new".to_owned()),
         deleting: false,
         claim_bytes: 100,
+        pod_refusal: None,
         image: Some("node:1".to_owned()),
     }
 }

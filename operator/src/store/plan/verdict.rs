@@ -48,6 +48,8 @@ pub mod reason {
     pub const NO_QUORUM: &str = "NoQuorum";
     /// All volumes of the store are empty.
     pub const VOLUMES_LOST: &str = "VolumesLost";
+    /// The claims of a new standby belong to an earlier store.
+    pub const VOLUMES_NOT_EMPTY: &str = "VolumesNotEmpty";
     /// Volumes of different stores are mounted.
     pub const SEVERAL_STORES: &str = "SeveralClusterIDs";
     /// Members have different histories. The operator changes no member until a person has resolved this.

@@ -89,6 +89,8 @@ pub fn budget(store: &EventStore, available_min: i32) -> PodDisruptionBudget {
                 match_labels: Some(selector_labels(&name)),
                 match_expressions: Some(vec![voters]),
             }),
+            // With a minimum of 0, the default policy never evicts a pod that is not ready.
+            unhealthy_pod_eviction_policy: (available_min == 0).then(|| "AlwaysAllow".to_owned()),
             ..PodDisruptionBudgetSpec::default()
         }),
         ..PodDisruptionBudget::default()

@@ -383,27 +383,29 @@ fn spread_constraints(store: &EventStore, own: &Labels) -> Vec<TopologySpreadCon
     }
 }
 
-/// The affinity of the specification; by default nodes run on different machines.
+/// The affinity of the specification, with the rule that keeps the nodes on different machines.
 fn affinity(store: &EventStore, own: &Labels) -> Affinity {
-    if let Some(affinity) = &store.spec.scheduling.affinity {
-        return affinity.clone();
-    }
+    let scheduling = &store.spec.scheduling;
+    let mut affinity = scheduling.affinity.clone().unwrap_or_default();
     let term = PodAffinityTerm {
         label_selector: Some(selector(own.clone())),
         topology_key: HOSTNAME.to_owned(),
         ..PodAffinityTerm::default()
     };
-    let apart = match store.spec.scheduling.anti_affinity {
-        AntiAffinity::Required => PodAntiAffinity {
-            required_during_scheduling_ignored_during_execution: Some(vec![term]),
-            preferred_during_scheduling_ignored_during_execution: None,
-        },
-        AntiAffinity::Preferred => PodAntiAffinity {
-            required_during_scheduling_ignored_during_execution: None,
-            preferred_during_scheduling_ignored_during_execution: Some(vec![
-                WeightedPodAffinityTerm { weight: 100, pod_affinity_term: term },
-            ]),
-        },
-    };
-    Affinity { pod_anti_affinity: Some(apart), ..Affinity::default() }
+    match scheduling.anti_affinity {
+        AntiAffinity::Required => {
+            let apart = affinity.pod_anti_affinity.get_or_insert_default();
+            let required = &mut apart.required_during_scheduling_ignored_during_execution;
+            required.get_or_insert_default().push(term);
+        }
+        AntiAffinity::Preferred => {
+            affinity.pod_anti_affinity.get_or_insert_with(|| PodAntiAffinity {
+                required_during_scheduling_ignored_during_execution: None,
+                preferred_during_scheduling_ignored_during_execution: Some(vec![
+                    WeightedPodAffinityTerm { weight: 100, pod_affinity_term: term },
+                ]),
+            });
+        }
+    }
+    affinity
 }

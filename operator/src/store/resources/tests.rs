@@ -173,7 +173,10 @@ fn anti_affinity_follows_the_specification() {
     let (_, pod) = set(&store(json!({ "scheduling": { "antiAffinity": "Required" } })));
     let apart = &pod["affinity"]["podAntiAffinity"];
     assert!(apart["requiredDuringSchedulingIgnoredDuringExecution"].is_array());
-    let own = json!({ "nodeAffinity": {} });
+    let scheduling = json!({ "antiAffinity": "Required", "affinity": { "nodeAffinity": {} } });
+    let (_, pod) = set(&store(json!({ "scheduling": scheduling })));
+    assert_eq!(pod["affinity"], json!({ "nodeAffinity": {}, "podAntiAffinity": apart }));
+    let own = json!({ "podAntiAffinity": {} });
     let (_, pod) = set(&store(json!({ "scheduling": { "affinity": own } })));
     assert_eq!(pod["affinity"], own);
 }

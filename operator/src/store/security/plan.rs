@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use kube::ResourceExt;
 use reckon_api::v1;
-use reckon_crds::{EventStore, MemberTls, pods};
+use reckon_crds::{EventStore, MemberTls, UnspecifiedSecurity, pods};
 use reckon_security::authority::{Authority, AuthorityError, Issued, Usage};
 use reckon_security::{certificate, files};
 
@@ -68,6 +68,7 @@ pub struct Plan {
     pub users: users::Secrets,
     pub digest: String,
     pub settings: Settings,
+    pub unspecified: UnspecifiedSecurity,
     /// The files have the keys that sign the tokens of service accounts.
     pub accepts_accounts: bool,
     /// Describes the parts of the specification that are not applied.
@@ -143,8 +144,16 @@ pub fn plan(store: &EventStore, observed: &Observed) -> Result<Plan, AuthorityEr
     let trusted_by_clients = keyring.trusted() + &public_authorities.pem();
 
     let recorded = policy::Recorded::read(current);
-    let settings = observed.find_settings(store, recorded.settings);
-    let settings = settings.advance(&store.spec, observed.stage, loading, observed.feature_level);
+    let found = observed.find_settings(store, recorded.settings);
+    let earlier = store.status.as_ref().and_then(|status| status.security.as_ref()?.unspecified);
+    let earlier =
+        earlier.unwrap_or(UnspecifiedSecurity { plain_text: found.plain_text, mode: found.mode });
+    let settings = found.revert_to(earlier).advance(
+        &store.spec,
+        observed.stage,
+        loading,
+        observed.feature_level,
+    );
 
     let mut problems = Vec::new();
     let mut next = Files::from([(files::AUTHORITIES.to_owned(), keyring.trusted().into_bytes())]);
@@ -187,6 +196,7 @@ pub fn plan(store: &EventStore, observed: &Observed) -> Result<Plan, AuthorityEr
         users,
         digest,
         settings,
+        unspecified: settings.unspecified(&store.spec, earlier),
         accepts_accounts,
         problems,
     })

@@ -51,6 +51,7 @@ impl Report {
             members: plan.settings.members,
             plain_text: plan.settings.plain_text,
             mode: plan.settings.mode,
+            unspecified: Some(plan.unspecified),
             plain_connections: answers.iter().map(|it| it.plain_connections).sum(),
             anonymous_calls: answers.iter().map(|it| it.anonymous_calls).sum(),
             counted_at: Timestamp::from_second(observed.now.cast_signed()).ok().map(Time),

@@ -1,6 +1,8 @@
 //! How strict a store is, and the phases in which a plain store becomes strict without a failed call.
 
-use reckon_crds::{AccessMode, EventStoreSpec, MemberTls, PlainText, SecurityStatus};
+use reckon_crds::{
+    AccessMode, EventStoreSpec, MemberTls, PlainText, SecurityStatus, UnspecifiedSecurity,
+};
 use serde::{Deserialize, Serialize};
 
 use super::limits::FEATURE_LEVEL_OF_TLS;
@@ -90,6 +92,24 @@ impl Settings {
             _ => self,
         };
         next.with_spec(spec)
+    }
+
+    /// The settings after the removal of a field from the specification. A removal never opens a store.
+    pub fn revert_to(self, earlier: UnspecifiedSecurity) -> Self {
+        let plain_text = self.plain_text.max(earlier.plain_text);
+        Self { plain_text, mode: self.mode.max(earlier.mode), ..self }
+    }
+
+    /// Remembers each setting while the specification does not name it.
+    pub fn unspecified(
+        self,
+        spec: &EventStoreSpec,
+        earlier: UnspecifiedSecurity,
+    ) -> UnspecifiedSecurity {
+        UnspecifiedSecurity {
+            plain_text: spec.tls.plain_text.map_or(self.plain_text, |_| earlier.plain_text),
+            mode: spec.access.mode.map_or(self.mode, |_| earlier.mode),
+        }
     }
 
     /// Whether clients without TLS and credentials are served.

@@ -192,6 +192,28 @@ fn phases_wait_for_level_and_all_digests() {
 }
 
 #[test]
+fn removed_fields_restore_only_stricter_settings() {
+    let open = json!({ "access": { "mode": "Disabled" }, "tls": { "plainText": "Allowed" } });
+    let commit = |world: &mut World, spec: &Value| {
+        world.store.spec.access =
+            serde_json::from_value(spec["access"].clone()).unwrap_or_default();
+        world.store.spec.tls = serde_json::from_value(spec["tls"].clone()).unwrap_or_default();
+        world.run(1, 1, ALL);
+        world.settings()
+    };
+    let mut world = World::start(json!({}), Stage::New);
+    assert!(commit(&mut world, &open).accepts_old_clients());
+    assert_eq!(commit(&mut world, &json!({})), Settings::STRICT);
+
+    // An earlier operator has recorded nothing.
+    commit(&mut world, &open);
+    world.store.status.as_mut().unwrap().security.as_mut().unwrap().unspecified = None;
+    assert!(commit(&mut world, &json!({})).accepts_old_clients());
+    commit(&mut world, &strict_spec());
+    assert_eq!(commit(&mut world, &json!({})), Settings::STRICT);
+}
+
+#[test]
 fn rollover_waits_for_applications_and_slow_nodes() {
     let mut world = World::start(json!({}), Stage::New);
     let old = world.read(files::AUTHORITIES);

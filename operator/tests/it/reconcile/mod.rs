@@ -5,6 +5,7 @@ mod backups;
 mod configuration;
 mod members;
 mod meshes;
+mod mistakes;
 mod objects;
 mod provisioning;
 mod retention;

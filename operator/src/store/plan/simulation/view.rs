@@ -92,6 +92,7 @@ impl World {
             desired: self.desired(),
             status: self.status.clone(),
             set: self.set.map(|replicas| SetView {
+                pod_refusal: None,
                 uid: "set".to_owned(),
                 replicas,
                 update_revision: Some(self.revision.to_string()),

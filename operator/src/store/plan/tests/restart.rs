@@ -67,6 +67,30 @@ fn no_pod_is_replaced_while_another_is_down() {
 }
 
 #[test]
+fn rollout_waits_for_the_readiness_of_pods() {
+    let mut observed = formed(3, 3);
+    observed.pods[1].revision = Some("old".to_owned());
+    observed.pods[2].ready = false;
+    check(&observed, &[], reason::MEMBERS_UNREADY);
+    // A revert replaces the pod that is not ready.
+    observed.pods[2].revision = Some("old".to_owned());
+    let plan = check(&with_recorded_operation(observed), &["RestartPod"], reason::ROLLING_UPDATE);
+    assert!(matches!(&plan.actions[0], Action::RestartPod { pod, .. } if *pod == name(2)));
+}
+
+#[test]
+fn store_without_leader_quotes_kubernetes() {
+    let mut observed = formed(1, 1);
+    down(&mut observed, 0);
+    observed.membership = None;
+    observed.pods[0].start_problem = Some("Unschedulable: no node matches".to_owned());
+    assert!(plan(&observed).verdict.message.ends_with("orders-0: Unschedulable: no node matches."));
+    observed.pods.clear();
+    observed.set.as_mut().unwrap().pod_refusal = Some("exceeded quota".to_owned());
+    assert!(plan(&observed).verdict.message.ends_with("this refusal: exceeded quota."));
+}
+
+#[test]
 fn rollout_stops_after_one_broken_pod() {
     let mut observed = formed(3, 3);
     for ordinal in [0, 1] {

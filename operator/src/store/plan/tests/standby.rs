@@ -43,6 +43,15 @@ fn promoted() -> Observed {
 }
 
 #[test]
+fn standby_on_used_claims_gets_no_pods() {
+    let mut observed = standby(0);
+    observed.claims[1].had_store = true;
+    let plan = check(&observed, &[], reason::VOLUMES_NOT_EMPTY);
+    assert_eq!(plan.shape, None);
+    assert!(plan.verdict.message.contains("data-orders-1"), "{plan:#?}");
+}
+
+#[test]
 fn each_pod_follows_and_none_is_restored() {
     let mut observed = standby(1);
     let plan = check(&observed, &["Follow"], reason::RESTORING);
