@@ -438,7 +438,7 @@ pub struct Scheduling {
     #[schemars(schema_with = "schema::tolerations")]
     pub tolerations: Vec<Toleration>,
 
-    /// Affinity, as in a pod. Its `podAntiAffinity` replaces `antiAffinity: Preferred`, and is added to `Required`.
+    /// Affinity, as in a pod. It replaces `antiAffinity: Preferred`, and is added to `Required`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::affinity")]
     pub affinity: Option<Affinity>,

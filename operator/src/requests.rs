@@ -162,28 +162,15 @@ where
     K: Namespaced,
     S: Serialize,
 {
-    apply_status_of(client, object.meta(), status).await
-}
-
-/// Like [`apply_status`], for an object of which only the metadata is known.
-pub async fn apply_status_of<K, S>(
-    client: &Client,
-    object: &ObjectMeta,
-    status: &S,
-) -> Result<K, Error>
-where
-    K: Namespaced,
-    S: Serialize,
-{
-    let name = object.name.clone().unwrap_or_default();
+    let name = object.name_any();
     let patch = json!({
         "apiVersion": K::api_version(&()),
         "kind": K::kind(&()),
-        "metadata": { "name": name, "resourceVersion": object.resource_version },
+        "metadata": { "name": name, "resourceVersion": object.resource_version() },
         "status": status,
     });
     let params = PatchParams::apply(FIELD_MANAGER).force();
-    let api: Api<K> = api(client, object.namespace.as_deref().unwrap_or_default());
+    let api: Api<K> = api(client, &object.namespace().unwrap_or_default());
     let applied = bounded(api.patch_status(&name, &params, &Patch::Apply(patch))).await?;
     failpoint::reach("Status", &K::kind(&()));
     Ok(applied)

@@ -4,15 +4,15 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
-use kube::api::{Api, ApiResource, DynamicObject, ObjectMeta};
-use kube::core::DeserializeGuard;
+use kube::api::{Api, ApiResource, DynamicObject, ObjectMeta, Patch, PatchParams};
 use kube::runtime::controller::Action;
 use reckon_crds::condition;
-use serde_json::{Value, json};
+use serde::Deserialize as _;
+use serde_json::json;
 use tracing::warn;
 
 use crate::reconcile::SETTLED;
-use crate::requests::{self, Error, Namespaced, bounded};
+use crate::requests::{Error, Namespaced, bounded};
 use crate::store::context::Context;
 use crate::store::report::condition_since;
 
@@ -48,9 +48,7 @@ async fn write_conditions<K: Namespaced>(
         "The operator cannot read {cause}. Until you correct this field, running pods continue, but the operator \
          changes, backs up and deletes nothing for this resource."
     );
-    let mut status = fields["status"].as_object().cloned().unwrap_or_default();
-    let before = status.remove("conditions").map(serde_json::from_value::<Vec<Condition>>);
-    let before = before.and_then(Result::ok).unwrap_or_default();
+    let before = Vec::<Condition>::deserialize(&fields["status"]["conditions"]).unwrap_or_default();
     let mut conditions = replace_conditions(&before, Timestamp::now(), &message);
     for condition in &mut conditions {
         condition.observed_generation = live.metadata.generation;
@@ -59,12 +57,12 @@ async fn write_conditions<K: Namespaced>(
         return Ok(());
     }
     warn!(name = live.name_any(), namespace, %cause, "a resource is unreadable");
-    status.insert("conditions".to_owned(), json!(conditions));
-    status.insert("observedGeneration".to_owned(), json!(live.metadata.generation));
-    let status = Value::Object(status);
-    requests::apply_status_of::<DeserializeGuard<K>, _>(&context.client, &live.metadata, &status)
-        .await
-        .map(drop)
+    // The API server refuses to apply anything to an object that contradicts its schema.
+    let patch = Patch::Merge(json!({
+        "metadata": { "resourceVersion": live.resource_version() },
+        "status": { "conditions": conditions, "observedGeneration": live.metadata.generation },
+    }));
+    bounded(objects.patch_status(name, &PatchParams::default(), &patch)).await.map(drop)
 }
 
 /// The operator observes nothing for such a resource, so its other conditions become unknown.

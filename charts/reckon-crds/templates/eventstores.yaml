@@ -884,7 +884,7 @@ spec:
                     nullable: true
                     properties:
                       affinity:
-                        description: "Affinity, as in a pod. Its `podAntiAffinity` replaces `antiAffinity: Preferred`, and is added to `Required`."
+                        description: "Affinity, as in a pod. It replaces `antiAffinity: Preferred`, and is added to `Required`."
                         properties:
                           nodeAffinity:
                             properties:
@@ -1840,7 +1840,7 @@ spec:
                 description: On which Kubernetes nodes the pods may run.
                 properties:
                   affinity:
-                    description: "Affinity, as in a pod. Its `podAntiAffinity` replaces `antiAffinity: Preferred`, and is added to `Required`."
+                    description: "Affinity, as in a pod. It replaces `antiAffinity: Preferred`, and is added to `Required`."
                     properties:
                       nodeAffinity:
                         properties:

@@ -198,7 +198,7 @@ pub async fn act(context: &Context, seen: &mut Observation, plan: &Plan) -> Resu
         if !context.leadership.holds() {
             return Err(Error::NotLeading);
         }
-        if failed.duties.allow(action) {
+        if failed.duties.allow(action, &seen.observed) {
             let outcome = carry_out_and_announce(context, seen, action).await;
             if failed.note(action.duty(), outcome)?.is_some() {
                 done.count += 1;

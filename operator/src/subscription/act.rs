@@ -226,7 +226,7 @@ async fn apply_account(
     let (namespace, name) = (subscription.namespace().unwrap_or_default(), account.name_any());
     let found = requests::metadata::<ServiceAccount>(client, &namespace, &name).await;
     let found = kubernetes(APPLY_SINK, found)?;
-    if found.as_ref().is_some_and(|found| !sink::is_own(found, subscription)) {
+    if found.as_ref().is_some_and(|found| !sink::is_own(found, &subscription.metadata)) {
         return Err(Error::ForeignAccount { name });
     }
     let applied = context.operator.applier.apply(client, &namespace, account, found.as_ref()).await;

@@ -9,6 +9,7 @@ pub mod act;
 pub mod controller;
 pub mod definition;
 pub mod observe;
+pub(crate) mod outline;
 pub mod plan;
 pub mod report;
 mod secrets;

@@ -1,14 +1,12 @@
 //! The first step of a reconcile: reads Kubernetes and the store, and returns plain data. It decides nothing.
 
-use std::time::Duration;
-
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use kube::api::ObjectMeta;
 use reckon_crds::pods::NODE_CONTAINER;
-use reckon_crds::{EventStore, Subscription};
+use reckon_crds::{DeletionPolicy, EventStore, Subscription};
 
 use super::controller::Context;
 use super::definition::{self, definition};
@@ -82,7 +80,7 @@ pub async fn observe_with(
     let others = find_others(context, &subscription).await?;
     let now = Timestamp::now();
     let rival = find_rival(&subscription, &others);
-    let successors = find_successors(&subscription, &others, operator.commit_delay, now);
+    let successors = find_successors(context, &subscription, &others, now).await?;
     let mut sink = deployment.as_ref().map(|found| sink_view(found, &subscription));
     if let Some(view) = sink.as_mut().filter(|view| view.ours && view.available < view.replicas)
         && let Ok(Some(destination)) =
@@ -173,24 +171,42 @@ fn find_rival(subscription: &Subscription, others: &[Subscription]) -> Option<St
         let created = one.metadata.creation_timestamp.as_ref().map(|time| time.0);
         (created, one.uid())
     };
-    let oldest = others.iter().min_by_key(|other| age(other))?;
+    // If both are deleted, the older one may have left the subscription to this one.
+    let deregisters = |one: &Subscription| {
+        one.metadata.deletion_timestamp.is_some()
+            && one.spec.deletion_policy == DeletionPolicy::Delete
+            && !ownership::is_deleted_alone(&one.metadata)
+    };
+    let rivals = others.iter().filter(|other| !(deregisters(other) && deregisters(subscription)));
+    let oldest = rivals.min_by_key(|other| age(other))?;
     (age(oldest) < age(subscription)).then(|| oldest.name_any())
 }
 
-fn find_successors(
+async fn find_successors(
+    context: &Context,
     subscription: &Subscription,
     others: &[Subscription],
-    commit_delay: Duration,
     now: Timestamp,
-) -> Successors {
+) -> Result<Successors, Error> {
     let Some(deleted) = &subscription.metadata.deletion_timestamp else {
-        return Successors::default();
+        return Ok(Successors::default());
+    };
+    let operator = &context.operator;
+    let namespace = subscription.namespace().unwrap_or_default();
+    let store = &subscription.spec.store_ref.name;
+    let unreadable =
+        operator.subscriptions.find_unreadable(&operator.client, &namespace, store).await?;
+    let name = definition::name(subscription);
+    let awaited = match unreadable.iter().find(|other| other.subscription() == name) {
+        Some(other) => Some(format!("the correction of Subscription {}", other.name_any())),
+        None if now.duration_since(deleted.0).unsigned_abs() < operator.commit_delay => {
+            Some("a Subscription of the same commit".to_owned())
+        }
+        None => None,
     };
     let staying = others.iter().filter(|other| other.metadata.deletion_timestamp.is_none());
-    Successors {
-        definitions: staying.filter_map(|other| definition(other).ok()).collect(),
-        are_awaited: now.duration_since(deleted.0).unsigned_abs() < commit_delay,
-    }
+    let definitions = staying.filter_map(|other| definition(other).ok()).collect();
+    Ok(Successors { definitions, awaited })
 }
 
 /// Whether a deployment belongs to a subscription: the subscription controls it, or it was created for a subscription of
@@ -198,7 +214,7 @@ fn find_successors(
 fn is_own(deployment: &Deployment, subscription: &Subscription) -> bool {
     let is_orphan = deployment.owner_references().is_empty();
     let adopts = subscription.spec.has_sink() && subscription.metadata.deletion_timestamp.is_none();
-    sink::is_own(&deployment.metadata, subscription) && (adopts || !is_orphan)
+    sink::is_own(&deployment.metadata, &subscription.metadata) && (adopts || !is_orphan)
 }
 
 fn sink_view(deployment: &Deployment, subscription: &Subscription) -> SinkView {

@@ -145,13 +145,13 @@ pub fn awaits_grant(inputs: Inputs<'_>) -> bool {
 }
 
 /// Whether the subscription controls an object, or the object has the labels of its sink and no owner.
-pub fn is_own(object: &ObjectMeta, subscription: &Subscription) -> bool {
+pub fn is_own(object: &ObjectMeta, subscription: &ObjectMeta) -> bool {
     let owners = object.owner_references.as_deref().unwrap_or_default();
     let label = |name: &str| object.labels.as_ref().and_then(|labels| labels.get(name));
     let is_orphan = owners.is_empty()
         && label(LABEL_MANAGED_BY).is_some_and(|manager| manager == FIELD_MANAGER)
-        && label(LABEL_SUBSCRIPTION) == Some(&subscription.name_any());
-    let uid = subscription.metadata.uid.as_ref();
+        && label(LABEL_SUBSCRIPTION) == subscription.name.as_ref();
+    let uid = subscription.uid.as_ref();
     is_orphan
         || owners.iter().any(|owner| owner.controller == Some(true) && Some(&owner.uid) == uid)
 }

@@ -453,7 +453,6 @@ async fn older_of_two_resources_keeps_the_subscription() {
     // The newer resource gets the subscription after the older one is deleted.
     cluster.subscribe_as("again", later, json!({ "name": "billing", "poolSize": 3 }));
     cluster.try_step("again").await.unwrap();
-    cluster.change(|subscription| subscription["spec"]["deletionPolicy"] = json!("Retain"));
     cluster.server.delete(&path("subscriptions", "billing"));
     cluster.settle().await;
     cluster.try_step("again").await.unwrap();

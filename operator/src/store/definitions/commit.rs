@@ -9,6 +9,7 @@ use crate::reconcile::has_condition;
 use crate::requests;
 use crate::store::context::Context;
 use crate::store::observe::{Error, Observation};
+use crate::subscription::outline;
 
 /// A sentence about the subscriptions that the store may still get. `None`: there are none, or the specification
 /// changes no retention rule and deletes no link.
@@ -41,7 +42,9 @@ pub async fn awaited_subscriptions(
     if awaited.is_none() {
         // A watch can be late, so only the API server can permit a removal.
         let listed = requests::list_readable(&context.client, &namespace, is_awaited).await?;
+        let unreadable = outline::list_unreadable(&context.client, &namespace, &name).await?;
         awaited = listed.first().map(ResourceExt::name_any);
+        awaited = awaited.or_else(|| unreadable.first().map(ResourceExt::name_any));
     }
     Ok(awaited.map(|name| format!("Subscription {name} is not registered yet.")))
 }

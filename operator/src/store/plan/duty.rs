@@ -1,6 +1,6 @@
 //! Which actions of a plan go on after a failure. A refused request holds up only the duty that it belongs to.
 
-use super::Action;
+use super::{Action, Observed};
 
 /// A part of the operator's work for a store, whose actions depend on their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -26,10 +26,17 @@ impl Failures {
     }
 
     /// Whether an action may still be carried out.
-    pub fn allow(&self, action: &Action) -> bool {
+    pub fn allow(&self, action: &Action, observed: &Observed) -> bool {
         match action {
             // A deleted `StatefulSet` may be refused when it is created again, and a level cannot be lowered.
             Action::ReplaceSet { .. } | Action::RaiseFeatureLevel { .. } => self.0.is_empty(),
+            // Its successor would get an outdated template, or not be created.
+            Action::RestartPod { pod, .. }
+                if self.0.contains(&Duty::Objects)
+                    && observed.pod(pod).is_some_and(|it| it.ready) =>
+            {
+                false
+            }
             _ => !self.0.contains(&action.duty()),
         }
     }

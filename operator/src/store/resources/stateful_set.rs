@@ -398,14 +398,12 @@ fn affinity(store: &EventStore, own: &Labels) -> Affinity {
             let required = &mut apart.required_during_scheduling_ignored_during_execution;
             required.get_or_insert_default().push(term);
         }
-        AntiAffinity::Preferred => {
-            affinity.pod_anti_affinity.get_or_insert_with(|| PodAntiAffinity {
-                required_during_scheduling_ignored_during_execution: None,
-                preferred_during_scheduling_ignored_during_execution: Some(vec![
-                    WeightedPodAffinityTerm { weight: 100, pod_affinity_term: term },
-                ]),
-            });
+        AntiAffinity::Preferred if scheduling.affinity.is_none() => {
+            let apart = affinity.pod_anti_affinity.get_or_insert_default();
+            apart.preferred_during_scheduling_ignored_during_execution =
+                Some(vec![WeightedPodAffinityTerm { weight: 100, pod_affinity_term: term }]);
         }
+        AntiAffinity::Preferred => {}
     }
     affinity
 }

@@ -176,7 +176,7 @@ fn anti_affinity_follows_the_specification() {
     let scheduling = json!({ "antiAffinity": "Required", "affinity": { "nodeAffinity": {} } });
     let (_, pod) = set(&store(json!({ "scheduling": scheduling })));
     assert_eq!(pod["affinity"], json!({ "nodeAffinity": {}, "podAntiAffinity": apart }));
-    let own = json!({ "podAntiAffinity": {} });
+    let own = json!({ "nodeAffinity": {} });
     let (_, pod) = set(&store(json!({ "scheduling": { "affinity": own } })));
     assert_eq!(pod["affinity"], own);
 }

@@ -210,17 +210,22 @@ async fn list_sinks(
     let client = &context.client;
     let has_sink = |it: &Subscription| it.spec.has_sink() && it.spec.store_ref.name == name;
     let listed = context.subscriptions.find(client, &namespace, has_sink).await?;
-    if listed.is_empty() {
+    let unreadable = context.subscriptions.find_unreadable(client, &namespace, &name).await?;
+    if listed.is_empty() && unreadable.is_empty() {
         return Ok(BTreeMap::new());
     }
     let managed = ListParams::default().labels(&format!("{LABEL_MANAGED_BY}={FIELD_MANAGER}"));
     let accounts = bounded(api::<ServiceAccount>(client, &namespace).list(&managed)).await?;
     let accounts: BTreeMap<_, _> =
         accounts.iter().map(|it| (it.name_any(), &it.metadata)).collect();
-    let own = listed.iter().filter(|it| {
-        accounts.get(&sink::name(&it.name_any())).is_some_and(|account| sink::is_own(account, it))
+    let readable = listed.iter().map(|it| (&it.metadata, definition::name(it)));
+    let all = readable.chain(unreadable.iter().map(|it| (&it.metadata, it.subscription())));
+    let own = all.filter_map(|(metadata, subscription)| {
+        let resource = metadata.name.clone()?;
+        let account = accounts.get(&sink::name(&resource))?;
+        sink::is_own(account, metadata).then_some((resource, subscription))
     });
-    Ok(own.map(|it| (it.name_any(), definition::name(it))).collect())
+    Ok(own.collect())
 }
 
 /// The files from other objects, and the authority of the user's certificate.

@@ -257,10 +257,8 @@ fn plan_deletion(observed: &Observed) -> Plan {
                 );
             }
             StoreView::With(registration) if must_deregister(observed, registration) => {
-                if observed.successors.are_awaited {
-                    message =
-                        "The deletion waits for a Subscription of the same commit that takes over."
-                            .to_owned();
+                if let Some(awaited) = &observed.successors.awaited {
+                    message = format!("The deletion waits for {awaited}, which may take over.");
                 } else {
                     actions.extend([Action::Deregister, Action::RemoveFinalizer]);
                 }

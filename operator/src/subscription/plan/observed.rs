@@ -32,8 +32,8 @@ pub struct Observed {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Successors {
     pub definitions: Vec<v1::SubscriptionDefinition>,
-    /// The deletion is so recent that its commit may still create one.
-    pub are_awaited: bool,
+    /// Describes one that may still come: the deletion is recent, or the other resource is unreadable.
+    pub awaited: Option<String>,
 }
 
 /// The specification of a subscription.

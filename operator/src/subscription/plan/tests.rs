@@ -167,13 +167,13 @@ fn deletion_removes_subscription_from_store() {
 #[test]
 fn renamed_resource_keeps_its_subscription() {
     let mut observed = deleted(registered());
-    observed.successors.are_awaited = true;
+    observed.successors.awaited = Some("a successor".to_owned());
     check(&observed, &[], Outcome::Working, reason::DELETING);
     observed.successors.definitions = vec![definition_of(json!({ "poolSize": 7 }))];
     check(&observed, &["RemoveFinalizer"], Outcome::Working, reason::DELETING);
     // This one could not adopt the subscription.
     let definitions = vec![definition_of(json!({ "keyExpression": "event.id" }))];
-    observed.successors = Successors { definitions, are_awaited: false };
+    observed.successors = Successors { definitions, awaited: None };
     check(&observed, &["Deregister", "RemoveFinalizer"], Outcome::Working, reason::DELETING);
 }
 

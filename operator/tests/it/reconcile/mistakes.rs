@@ -77,3 +77,27 @@ async fn backups_go_on_beside_a_refused_request() {
         assert_eq!(status()["storage"]["acceptedSize"], accepted, "{refused}");
     }
 }
+
+#[tokio::test]
+async fn unreadable_subscription_holds_rules_and_keeps_grant() {
+    let mut spec = three_replicas();
+    spec["retention"] = json!({ "rules": [{ "pattern": "*", "maxEvents": 10 }] });
+    let cluster = Cluster::with(spec).await;
+    cluster.server.create("/.well-known/openid-configuration", json!({ "issuer": "https://a" }));
+    cluster.server.create("/openid/v1/jwks", json!({ "keys": [] }));
+    let sink = json!({ "url": "http://mail", "resources": { "requests": { "cpu": true } } });
+    let spec = json!({ "storeRef": { "name": "orders" }, "name": "letters", "sink": sink });
+    let path = "/apis/reckon.dev/v1alpha1/namespaces/shop/subscriptions/mail";
+    cluster.server.create(path, json!({ "metadata": { "name": "mail" }, "spec": spec }));
+    let labels = json!({ "app.kubernetes.io/managed-by": "reckon-operator", "reckon.dev/subscription": "mail" });
+    let account = json!({ "metadata": { "name": "mail-sink", "labels": labels } });
+    cluster.server.create("/api/v1/namespaces/shop/serviceaccounts/mail-sink", account);
+    let waits = |it: &Cluster| {
+        let condition = it.condition("RetentionApplied").unwrap_or_default();
+        condition["message"].to_string().contains("Subscription mail is not registered")
+    };
+    cluster.reconcile_until("the rules wait", waits).await;
+    assert_eq!(cluster.nodes.retention.rules()[0].events_max, 0);
+    let policy = security::read_file(&cluster, "orders-security", "access.yaml").unwrap();
+    assert!(policy.contains("shop/mail-sink") && policy.contains("letters"), "{policy}");
+}

@@ -9,7 +9,7 @@ use super::*;
 
 const SECRETS: &str = "/api/v1/namespaces/shop/secrets";
 
-fn read_file(cluster: &Cluster, secret: &str, key: &str) -> Option<String> {
+pub(super) fn read_file(cluster: &Cluster, secret: &str, key: &str) -> Option<String> {
     let secret = cluster.server.get(&format!("{SECRETS}/{secret}"))?;
     let secret: Secret = serde_json::from_value(secret).expect("a Secret");
     String::from_utf8(secret.data?.remove(key)?.0).ok()

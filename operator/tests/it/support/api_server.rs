@@ -299,7 +299,7 @@ impl State {
         if !template.is_null() && *template != object["spec"]["volumeClaimTemplates"] {
             return refusal(StatusCode::UNPROCESSABLE_ENTITY, "Invalid");
         }
-        if sub {
+        if sub && apply {
             object["status"] = body["status"].take();
         } else {
             // An apply removes the fields that its manager no longer sends.

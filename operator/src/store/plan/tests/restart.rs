@@ -79,6 +79,20 @@ fn rollout_waits_for_the_readiness_of_pods() {
 }
 
 #[test]
+fn refused_objects_keep_ready_pods() {
+    let mut observed = formed(3, 3);
+    let restart = Action::RestartPod { pod: name(2), uid: "pod-2".to_owned() };
+    let mut failures = Failures::default();
+    failures.add(Duty::Backups);
+    assert!(failures.allow(&restart, &observed));
+    assert!(!failures.allow(&Action::RaiseFeatureLevel { to: 9 }, &observed));
+    failures.add(Duty::Objects);
+    assert!(!failures.allow(&restart, &observed));
+    down(&mut observed, 2);
+    assert!(failures.allow(&restart, &observed));
+}
+
+#[test]
 fn store_without_leader_quotes_kubernetes() {
     let mut observed = formed(1, 1);
     down(&mut observed, 0);
