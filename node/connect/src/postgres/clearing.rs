@@ -1,7 +1,7 @@
 //! The statements that clear the rows of erased keys.
 //!
 //! A key whose update fails or waits holds up no other key. Its rows are cleared without triggers, and its failure is
-//! recorded for a later retry.
+//! recorded for a later retry. If the triggers read the old data, the rows keep it for that retry.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -254,6 +254,14 @@ async fn clear(
 
 /// Clears rows without their triggers, and records why.
 async fn clear_by_force(database: &Database, failures: Vec<Failure>) -> Result<(), Problem> {
+    if failures.is_empty() {
+        return Ok(());
+    }
+    // Without the data, a retry would succeed and leave what the triggers have derived from it.
+    let reads = database.expand("SELECT WHERE {schema}.reckon_reads_old_data()");
+    if database.client.execute_typed(&reads, &[]).await? > 0 {
+        return record_failures(database, failures, true).await;
+    }
     let key_ids: Vec<String> = failures.iter().flat_map(|it| &it.key_ids).cloned().collect();
     record_failures(database, failures, false).await?;
     let update = async |keys: &[String], _: &TimeBudget| {

@@ -101,3 +101,33 @@ async fn table_of_both_setups_is_not_abandoned() {
     fixture.write("setup.sql", &format!("{setup} -- changed"));
     assert!(!fixture.read_log("all --rebuild").await.contains("TableAbandoned"));
 }
+
+#[tokio::test]
+async fn retry_keeps_the_data_that_its_trigger_reads() {
+    let clear = "DELETE FROM public.names WHERE name = OLD.data->>'name'";
+    let Some(fixture) = Fixture::start(1, &trigger("clear", "UPDATE", clear)).await else { return };
+    append(&fixture.store.connect(), &["user-1"], &[event(r#"{"name":"Ada"}"#)]).await;
+    fixture.catch_up("all").await.unwrap();
+    fixture.reckon("erase --stream user-1 --yes");
+    assert_fails(fixture.catch_up("all").await, &["ErasureIncomplete", "still have their data"]);
+    let fill =
+        "CREATE TABLE public.names (stream, name) AS VALUES ('user-1', 'Ada'), ('user-2', 'Bob')";
+    fixture.database.query(fill).await;
+    fixture.catch_up("all").await.unwrap();
+    assert_eq!(fixture.database.query(NAMES).await, "user-2");
+}
+
+#[tokio::test]
+async fn disabled_trigger_fails_erasure_and_removal() {
+    let Some(fixture) = start_filled().await else { return };
+    let database = &fixture.database;
+    let cause = "the trigger clear is disabled";
+    database.query("ALTER TABLE model.events DISABLE TRIGGER clear").await;
+    fixture.reckon("erase --stream user-1 --yes");
+    assert_fails(fixture.catch_up("all").await, &["ErasureIncomplete", cause]);
+    fixture.reckon("stream delete user-2 --yes");
+    assert_fails(fixture.catch_up("all").await, &["TriggerFailed", cause]);
+    database.query("ALTER TABLE model.events ENABLE TRIGGER clear").await;
+    fixture.catch_up("all").await.unwrap();
+    assert_eq!(database.query(NAMES).await, "user-3");
+}

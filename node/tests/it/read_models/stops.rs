@@ -125,7 +125,7 @@ async fn key_that_resists_holds_up_no_other() {
 #[tokio::test]
 async fn other_keys_wait_for_one_hanging_retry_only() {
     let hang = "IF NEW.stream = 'user-0' THEN
-                  IF OLD.data IS NULL THEN PERFORM nextval('retries'); END IF;
+                  PERFORM nextval('retries') FROM erased_keys WHERE key_id = NEW.key_id AND failure IS NOT NULL;
                   PERFORM pg_sleep(600);
                 END IF;
                 INSERT INTO cleared SELECT last_value FROM retries";

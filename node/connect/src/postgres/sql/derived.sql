@@ -64,6 +64,17 @@ CREATE FUNCTION {schema}.reckon_refuse_hidden(used oid[], written oid[]) RETURNS
         {schema}.reckon_hidden(used, written, false))
 $$;
 
+-- Whether an update trigger or rule of `events` names `OLD.data`, the whole row `OLD`, or a table of the old rows.
+CREATE FUNCTION {schema}.reckon_reads_old_data() RETURNS boolean STABLE LANGUAGE sql AS $$
+    SELECT EXISTS (
+        SELECT FROM (
+            SELECT concat(pg_get_triggerdef(t.oid), ' ', prosrc) FROM pg_trigger t JOIN pg_proc p ON p.oid = tgfoid
+            WHERE tgrelid = '{schema}.events'::regclass AND NOT tgisinternal AND NOT tgname ^@ 'reckon_' AND tgtype & 16 <> 0
+            UNION ALL
+            SELECT pg_get_ruledef(oid) FROM pg_rewrite WHERE ev_class = '{schema}.events'::regclass AND ev_type = '2') AS source (code)
+        WHERE regexp_replace(code, '--[^\n]*|\mreturn\s+old\s*;', '', 'gi') ~* '\mold\M(?!\s*\.)|\mold\s*\.\s*"?(data|\*)')
+$$;
+
 -- Without the right, `ANALYZE` skips a table and succeeds.
 CREATE FUNCTION {schema}.reckon_may_analyze(relation oid) RETURNS boolean STABLE LANGUAGE sql AS $$
     SELECT pg_has_role(relowner, 'USAGE') OR has_table_privilege(oid, 'SELECT') AND CASE
@@ -114,6 +125,9 @@ BEGIN
     IF NOT is_erasure AND has_counts AND pg_stat_get_xact_tuples_deleted('{schema}.events'::regclass) = 0 THEN
         RETURN;
     END IF;
+    PERFORM {schema}.reckon_refuse('the trigger %s is disabled, so derived rows would stay; enable or drop it', ARRAY(
+        SELECT tgname::text FROM pg_trigger WHERE tgrelid = '{schema}.events'::regclass AND NOT tgisinternal
+          AND NOT tgname ^@ 'reckon_' AND tgenabled = 'D' AND tgtype & CASE WHEN is_erasure THEN 16 ELSE 8 END <> 0));
     tables := {schema}.reckon_used();
     PERFORM {schema}.reckon_refuse_hidden(tables.used, tables.written);
     IF NOT has_keys THEN
