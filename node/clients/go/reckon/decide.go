@@ -69,6 +69,7 @@ func Decide[State any](ctx context.Context, c *Client, stream string, decider De
 			return NoStream, err
 		}
 		c.recent.add(foldKey{stream: stream, version: f.end - 1}, f.revisions)
+		c.recent.incomplete.set(foldKey{stream: stream, version: f.end - 1}, !f.isWhole, foldsRemembered)
 		return AtVersion(f.end - 1), nil
 	})
 	for _, appended := range decision.Appended.GetStreams() {
@@ -76,6 +77,7 @@ func Decide[State any](ctx context.Context, c *Client, stream string, decider De
 			f.read.include(f.revisions, event.Type)
 		}
 		c.recent.add(foldKey{stream: stream, version: appended.LastVersion, isAppended: true}, f.revisions)
+		c.recent.incomplete.set(foldKey{stream: stream, version: appended.LastVersion}, !f.isWhole, foldsRemembered)
 	}
 	return decision, err
 }

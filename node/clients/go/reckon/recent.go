@@ -12,6 +12,8 @@ type recentFolds struct {
 	lock   sync.Mutex
 	folds  boundedMap[foldKey, revisions]
 	states boundedMap[stateKey, reflect.Type]
+	// incomplete is true if the state of a decision has lacked removed or erased events.
+	incomplete boundedMap[foldKey, bool]
 	// verified has the snapshots that need no further comparison with their events.
 	verified boundedMap[snapshotKey, verification]
 }
@@ -57,6 +59,9 @@ func (f *recentFolds) add(key foldKey, folded revisions) {
 }
 
 func (f *recentFolds) find(stream string, version uint64) revisions {
+	if f.incomplete.get(foldKey{stream: stream, version: version}) {
+		return revisions{allTypes: nil}
+	}
 	for _, isAppended := range []bool{false, true} {
 		if found := f.folds.get(foldKey{stream, version, isAppended}); len(found) > 0 {
 			return found

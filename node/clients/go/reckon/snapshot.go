@@ -41,17 +41,24 @@ func (c *Client) SaveSnapshot(
 	}
 	settings := orDefault(options)
 	record := snapshotRecord{Revisions: c.recent.find(stream, version)}
+	loss := ""
+	if c.recent.incomplete.get(foldKey{stream: stream, version: version}) {
+		loss = "its state lacks removed or erased events"
+	}
 	if change != "" {
 		// An erasure leaves the metadata, and the name of a lost field would show that it had a value.
 		record.Change = "its JSON does not restore the saved state"
 		record.Type = c.nameLostType(state)
 		decided := c.recent.states.get(stateKey{stream, max(settings.SchemaVersion, 1)})
 		if !isUntyped(record.Type) || decided != nil && record.check(decided, false) != nil {
-			warnThrottled("a snapshot cannot replace its events, so keep them", slog.String("stream", stream), "error", change)
-			settings.Keep = 0
+			loss = change
 		}
 	} else if state != nil && request.ContentType == "" {
 		record.Checked = nameChecked(reflect.TypeOf(state))
+	}
+	if loss != "" {
+		warnThrottled("a snapshot cannot replace its events, so keep them", slog.String("stream", stream), "error", loss)
+		settings.Keep = 0
 	}
 	request.Metadata = record.encode()
 	return c.sendSnapshot(ctx, stream, version, request, settings)

@@ -84,6 +84,7 @@ def check_appends(store, _, name):
     equal(store.append(name, [event], expect="no_stream"), first)
     [read] = store.read(name)
     equal((read.id, read.json(), read.tags, read.position), (str(event.id), data, [name], first.last_position))
+    equal(first.epoch_us, read.raw.epoch_us)
     equal((read.metadata, read.raw.actor_id), (b'{"a":1}', "ada"))
     with raises(reckon.WrongExpectedVersionError) as refused:
         store.append(name, numbers(1), expect=2**53 + 1)

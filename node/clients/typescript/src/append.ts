@@ -38,6 +38,8 @@ export interface AppendedMany {
   lastPosition: bigint;
   eventIds: string[];
   storedAt: Date;
+  /** The same time in microseconds since 1970 UTC. */
+  epochUs: bigint;
 }
 
 export interface Appended extends Omit<AppendedMany, "versions"> {
@@ -91,7 +93,7 @@ export async function appendMany(
     throw uncertain && !excludesEarlierAttempts(error) ? new OutcomeUnknownError(eventIds, error) : error;
   });
   const versions = new Map(streams.map((stream) => [stream.streamId, stream.lastVersion]));
-  return { versions, firstPosition, lastPosition, eventIds, storedAt: dateOf(epochUs) };
+  return { versions, firstPosition, lastPosition, eventIds, storedAt: dateOf(epochUs), epochUs };
 }
 
 /**

@@ -84,6 +84,7 @@ export async function decide<S, E extends EventBody>(
     const folded = await (snapshots?.fold(fold) ?? fold({}));
     if (folded.read.hasChanged) return load();
     recent.add("folded", stream, folded.stateVersion ?? -1n, folded.read.select(folded.eventTypes));
+    recent.incomplete.set(`${folded.stateVersion ?? -1n} ${stream}`, !folded.isWhole);
     return folded;
   };
   const { state, stateVersion, appended, doubt } = await untilNoConflict(decider, load, async (events, folded) => {
@@ -91,6 +92,7 @@ export async function decide<S, E extends EventBody>(
     const result = await append(connection, stream, events, { expect, signal: decider.signal });
     const eventTypes = [...folded.eventTypes, ...events.map(({ type }) => type)];
     recent.add("appended", stream, result.version, folded.read.select(eventTypes));
+    recent.incomplete.set(`${result.version} ${stream}`, !folded.isWhole);
     return result;
   });
   return { state, stateVersion, appended, ...(doubt && { doubt }) };

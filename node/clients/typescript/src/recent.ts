@@ -2,7 +2,7 @@
 
 import type { Connection } from "./connection.js";
 import { CONVERSIONS_REMEMBERED, FOLDS_REMEMBERED, VERIFIED_SNAPSHOTS_REMEMBERED } from "./limits.js";
-import { UNRECORDED, type Revisions } from "./revisions.js";
+import { ALL_TYPES, UNRECORDED, type Revisions } from "./revisions.js";
 
 export class RecentFolds {
   static readonly #all = new WeakMap<Connection, RecentFolds>();
@@ -10,6 +10,8 @@ export class RecentFolds {
   readonly conversions = new BoundedMap<{ restore?: (saved: unknown) => unknown }>(CONVERSIONS_REMEMBERED);
   /** True: the snapshot equals its events. False: they are missing. */
   readonly verified = new BoundedMap<boolean>(VERIFIED_SNAPSHOTS_REMEMBERED);
+  /** By version and stream. True: the state of a decision has lacked removed or erased events. */
+  readonly incomplete = new BoundedMap<boolean>(FOLDS_REMEMBERED);
   readonly #folds = new BoundedMap<Revisions>(FOLDS_REMEMBERED);
 
   static of(connection: Connection): RecentFolds {
@@ -29,6 +31,7 @@ export class RecentFolds {
   }
 
   find(stream: string, version: bigint): Revisions {
+    if (this.incomplete.get(`${version} ${stream}`)) return new Map([[ALL_TYPES, null]]);
     const found = this.#folds.get(`folded ${version} ${stream}`) ?? this.#folds.get(`appended ${version} ${stream}`);
     return found?.size ? found : UNRECORDED;
   }

@@ -48,7 +48,9 @@ export async function saveSnapshot(
   const revisions = recent.find(streamId, last);
   const request = { ...settings, streamId, version: last, ...encodeState(connection, state, revisions) };
   const conversion = recent.conversions.get(`${settings.schemaVersion ?? 1} ${streamId}`);
-  const loss = conversion && (await findLoss(new SnapshotRecord(request), state, conversion.restore));
+  const loss = recent.incomplete.get(`${last} ${streamId}`)
+    ? "its state lacks removed or erased events"
+    : conversion && (await findLoss(new SnapshotRecord(request), state, conversion.restore));
   if (loss) {
     warnThrottled(`a snapshot of ${streamId} cannot replace its events, so keep them`, loss);
     // An older snapshot may be the only record of removed events.

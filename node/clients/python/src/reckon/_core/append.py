@@ -3,7 +3,7 @@
 import os
 import time
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import KW_ONLY, dataclass
+from dataclasses import KW_ONLY, dataclass, field
 from datetime import datetime
 from typing import Literal
 from uuid import UUID
@@ -69,12 +69,16 @@ class Condition:
 
 @dataclass(frozen=True)
 class Appended:
-    """The result of an append. `versions` has the last version of each stream, and `version` that of the first."""
+    """The result of an append. `versions` has the last version of each stream, and `version` that of the first.
+
+    `epoch_us` is the time at which the store has recorded it, in microseconds since 1970 UTC.
+    """
 
     version: int
     versions: Mapping[str, int]
     first_position: int
     last_position: int
+    epoch_us: int = field(default=0, compare=False)
 
 
 async def append_events(caller: Caller, appends: Iterable[StreamAppend], condition: Condition | None) -> Appended:
@@ -88,7 +92,8 @@ async def append_events(caller: Caller, appends: Iterable[StreamAppend], conditi
         request.appends.add(stream_id=check_text("stream", part.stream), expectation=expectation, events=events)
     answer = await caller.call(request, AppendResponse)
     versions = {stream.stream_id: stream.last_version for stream in answer.streams}
-    return Appended(answer.streams[0].last_version, versions, answer.first_position, answer.last_position)
+    version = answer.streams[0].last_version
+    return Appended(version, versions, answer.first_position, answer.last_position, answer.epoch_us)
 
 
 def encode_expectation(expect: Expect | None) -> Expectation:

@@ -69,6 +69,7 @@ class Decider(Generic[S]):
                     types = (check_text("type", event.type) for event in part.events)
                     revisions = folded.read.select(types, folded.revisions)
                     self.recent.add(self.stream, appended.version, revisions, is_appended=True)
+                    self.recent.incomplete.set((self.stream, appended.version), not folded.is_whole)
                 return Decision(folded.state, version, appended, folded.doubt)
             except ConflictError as conflict:
                 conflicts += 1
@@ -82,6 +83,7 @@ class Decider(Generic[S]):
             folded = await (snapshots.fold(self._fold_stream) if snapshots else self._fold_stream(None))
             if not folded.read.has_changed:
                 self.recent.add(self.stream, folded.last, folded.revisions)
+                self.recent.incomplete.set((self.stream, folded.last), not folded.is_whole)
                 return folded, None
 
     async def load_query(self, query: Query) -> tuple[Folded[S], Condition]:

@@ -19,6 +19,8 @@ class RecentFolds:
         self.conversions = BoundedMap[tuple[str, int], Callable[[Snapshot], object]](limits.CONVERSIONS_REMEMBERED)
         # By stream, version and time of the save. True: the snapshot equals its events. False: they are missing.
         self.verified = BoundedMap[tuple[str, int, int], bool](limits.VERIFIED_SNAPSHOTS_REMEMBERED)
+        # By stream and version. True: the state of a decision has lacked removed or erased events.
+        self.incomplete = BoundedMap[tuple[str, int], bool](limits.FOLDS_REMEMBERED)
         self._folds = BoundedMap[tuple[str, int, bool], Revisions](limits.FOLDS_REMEMBERED)
         self._lock = threading.Lock()
 
@@ -33,6 +35,8 @@ class RecentFolds:
             self._folds.set(key, merged)
 
     def find(self, stream: str, version: int) -> Revisions:
+        if self.incomplete.get((stream, version)):
+            return {ALL_TYPES: None}
         return self._folds.get((stream, version, False)) or self._folds.get((stream, version, True)) or {ALL_TYPES: ""}
 
 

@@ -181,6 +181,8 @@ def check_models(caller: Caller, state: object) -> None:
 
 async def find_loss(caller: Caller, recent: RecentFolds, request: SaveSnapshotRequest, state: object) -> str | None:
     """Loads a manual snapshot as the stream's latest decision would, or else by the class of a pydantic model."""
+    if recent.incomplete.get((request.stream_id, request.version)):
+        return "its state lacks removed or erased events"
     restore = recent.conversions.get((request.stream_id, request.schema_version))
     if not restore and (validate := getattr(state, "model_validate_json", None)):
         restore = lambda snapshot: validate(snapshot.data)  # noqa: E731
