@@ -31,7 +31,7 @@ const NAMESPACE_TERMINATING: &str = "NamespaceTerminating";
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The API server refused.
-    #[error(transparent)]
+    #[error("{}", describe(.0))]
     Kubernetes(#[from] kube::Error),
     /// The API server did not answer in time.
     #[error("the API server did not answer within {REQUEST_TIMEOUT:?}")]
@@ -63,6 +63,14 @@ impl Error {
         let Self::Kubernetes(kube::Error::Api(status)) = self else { return false };
         let mut causes = status.details.iter().flat_map(|details| &details.causes);
         causes.any(|cause| cause.reason == NAMESPACE_TERMINATING)
+    }
+}
+
+/// The text of `kube` for a refusal repeats its message in a dump of all its fields.
+fn describe(error: &kube::Error) -> String {
+    match error {
+        kube::Error::Api(status) if !status.message.is_empty() => status.message.clone(),
+        other => other.to_string(),
     }
 }
 

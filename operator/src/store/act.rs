@@ -601,5 +601,6 @@ mod tests {
         assert!(deleted.retryable(), "no person needs to act");
         assert!(deleted.to_string().contains("is being deleted"), "{deleted}");
         assert_eq!(refusal("Another").reason(), reason::RECONCILE_FAILED);
+        assert!(refusal("Another").to_string().ends_with("unable to create new content"));
     }
 }

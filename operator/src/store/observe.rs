@@ -28,7 +28,7 @@ use reckon_crds::{Consistency, EventStore};
 use retention::ask_for_retention;
 use views::{
     MissingForBackups, claim_template, desired, membership_of_store, membership_seen, node_view,
-    pod_view, set_view, with_end_of_whole_log,
+    pod_view, with_end_of_whole_log,
 };
 
 use crate::nodes::{Address, Credentials};
@@ -153,15 +153,11 @@ pub async fn observe(
     let claim_views = volumes::claims(client, &store, &pods, &claims.items).await;
     let (credentials, secret) = credentials(client, &store, set.as_ref()).await?;
     let missing = MissingForBackups { secret, claim: missing_backup_claim(client, &store).await? };
-    let mut set_view = set.as_ref().map(set_view);
-    if let Some(view) = &mut set_view {
-        refusals::add_pod_refusal(client, namespace, view, &pods).await;
-    }
     let observed = Observed {
         now: Timestamp::now(),
         desired: desired(&store, &context.pods.node_image, missing),
         status,
-        set: set_view,
+        set: refusals::view_with_refusal(client, set.as_ref(), &pods).await,
         pods,
         claims: claim_views,
         read_replicas: replicas.view,

@@ -3,7 +3,7 @@
 
 use kube::api::ObjectMeta;
 use kube::core::DeserializeGuard;
-use kube::{Client, Resource, ResourceExt as _};
+use kube::{Client, Resource, ResourceExt};
 use reckon_crds::{StoreRef, Subscription};
 use serde::Deserialize;
 
@@ -39,7 +39,7 @@ pub async fn list_unreadable(
 ) -> Result<Vec<Outline>, Error> {
     let all = api::<DeserializeGuard<Subscription>>(client, namespace);
     let unreadable = requests::list(&all, |one| one.0.is_err()).await?;
-    read(client, namespace, store, unreadable.iter().map(|one| one.name_any()).collect()).await
+    read(client, namespace, store, unreadable.iter().map(ResourceExt::name_any).collect()).await
 }
 
 /// Reads those of the named resources that exist, and belong to the store.

@@ -105,18 +105,20 @@ impl Stores {
 
 async fn locate(operator: &Operator, namespace: &str, name: &str) -> Result<Located, Error> {
     let stores = api::<DeserializeGuard<EventStore>>(&operator.client, namespace);
-    let store = bounded(stores.get_opt(name)).await?.map(|it| it.0);
+    let store = bounded(stores.get_opt(name)).await?.map(|it| it.0.ok());
     let mut pods = Vec::new();
     let nodes = match &store {
         None => Err(StoreView::Missing),
-        Some(Err(_)) => Err(StoreView::Unreachable("its resource is unreadable.".to_owned())),
-        Some(Ok(store)) if store.metadata.deletion_timestamp.is_some() => Err(StoreView::Deleting),
-        Some(Ok(store)) => {
+        Some(None) => Err(StoreView::Unreachable("its resource is unreadable.".to_owned())),
+        Some(Some(store)) if store.metadata.deletion_timestamp.is_some() => {
+            Err(StoreView::Deleting)
+        }
+        Some(Some(store)) => {
             pods = ready_pods(&operator.client, namespace, name).await?;
             find_nodes(operator, store, &pods).await.map_err(StoreView::Unreachable)
         }
     };
-    let store = store.and_then(Result::ok);
+    let store = store.flatten();
     Ok(Located { store, pods, nodes, outage: OnceLock::new(), at: Instant::now() })
 }
 

@@ -1,34 +1,38 @@
 //! Finds out why a `StatefulSet` lacks pods. Its controller reports a refused pod only in an event.
 
+use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::events::v1::Event;
-use kube::Client;
 use kube::api::ListParams;
+use kube::{Client, ResourceExt as _};
 use tracing::debug;
 
+use super::views::set_view;
 use crate::requests::{api, bounded};
 use crate::store::plan::{PodView, SetView};
 
-/// Adds the last refusal to a set that lacks pods. A failed request only leaves it out.
-pub(super) async fn add_pod_refusal(
+/// The view of a set, with its last refusal if it lacks pods.
+pub(super) async fn view_with_refusal(
     client: &Client,
-    namespace: &str,
-    set: &mut SetView,
+    set: Option<&StatefulSet>,
     pods: &[PodView],
-) {
-    if (0..set.replicas).all(|ordinal| pods.iter().any(|pod| pod.ordinal == ordinal)) {
-        return;
+) -> Option<SetView> {
+    let set = set?;
+    let mut view = set_view(set);
+    if (0..view.replicas).any(|ordinal| pods.iter().all(|pod| pod.ordinal != ordinal)) {
+        let namespace = set.namespace().unwrap_or_default();
+        view.pod_refusal = find_last_refusal(client, &namespace, &view.uid).await;
     }
+    Some(view)
+}
+
+/// A failed request only leaves the explanation out.
+async fn find_last_refusal(client: &Client, namespace: &str, set_uid: &str) -> Option<String> {
     let refusals =
-        ListParams::default().fields(&format!("regarding.uid={},reason=FailedCreate", set.uid));
-    match bounded(api::<Event>(client, namespace).list(&refusals)).await {
-        Ok(events) => {
-            let is_of_set = |it: &Event| {
-                it.regarding.as_ref().is_some_and(|object| object.uid.as_ref() == Some(&set.uid))
-            };
-            let own = events.items.into_iter().filter(is_of_set);
-            let last = own.max_by_key(|it| it.deprecated_last_timestamp.clone());
-            set.pod_refusal = last.and_then(|it| it.note);
-        }
-        Err(error) => debug!(%error, namespace, "the events of a StatefulSet cannot be listed"),
-    }
+        ListParams::default().fields(&format!("regarding.uid={set_uid},reason=FailedCreate"));
+    let events = bounded(api::<Event>(client, namespace).list(&refusals)).await;
+    let events = events.inspect_err(|error| debug!(%error, namespace, "events cannot be listed"));
+    let is_of_set =
+        |it: &Event| it.regarding.as_ref().is_some_and(|set| set.uid.as_deref() == Some(set_uid));
+    let own = events.ok()?.into_iter().filter(is_of_set);
+    own.max_by_key(|it| it.deprecated_last_timestamp.clone())?.note
 }
