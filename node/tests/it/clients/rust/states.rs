@@ -56,7 +56,7 @@ impl Steps {
                 .await;
             }
             ["other-schema"] => {
-                register_schema(&self.client, &format!("{}-other", self.name), 2, "1").await
+                register_schema(&self.client, &format!("{}-other", self.name), 2, "1").await;
             }
             ["delete-schema"] => delete_schema(&self.client, &self.name).await,
             _ => panic!("{}: unknown step {words:?}", self.name),
