@@ -69,9 +69,10 @@ CREATE FUNCTION {schema}.reckon_reads_old_data() RETURNS boolean STABLE LANGUAGE
     SELECT EXISTS (
         SELECT FROM (
             SELECT concat(pg_get_triggerdef(t.oid), ' ', prosrc) FROM pg_trigger t JOIN pg_proc p ON p.oid = tgfoid
-            WHERE tgrelid = '{schema}.events'::regclass AND NOT tgisinternal AND NOT tgname ^@ 'reckon_' AND tgtype & 16 <> 0
+            WHERE tgrelid = to_regclass('{schema}.events') AND NOT tgisinternal AND NOT tgname ^@ 'reckon_' AND tgtype & 16 <> 0
             UNION ALL
-            SELECT pg_get_ruledef(oid) FROM pg_rewrite WHERE ev_class = '{schema}.events'::regclass AND ev_type = '2') AS source (code)
+            SELECT pg_get_ruledef(oid) FROM pg_rewrite WHERE ev_class = to_regclass('{schema}.events') AND ev_type = '2'
+        ) AS source (code)
         WHERE regexp_replace(code, '--[^\n]*|\mreturn\s+old\s*;', '', 'gi') ~* '\mold\M(?!\s*\.)|\mold\s*\.\s*"?(data|\*)')
 $$;
 
