@@ -11,6 +11,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use futures::TryStreamExt as _;
 use reckon_api::{Reason, v1};
 use reckon_testkit::{NodeProcess, PostgresServer, Store, command_line, eventually, reckon};
 use serde_json::Value;
@@ -151,6 +152,14 @@ async fn damaged_older_index_is_only_salvaged() {
     store.ready().await;
     eventually("a seal is refused", || async { has_logged("nothing is sealed").then_some(()) })
         .await;
+    let request = v1::ScavengeRequest {
+        streams: Some(v1::scavenge_request::Streams::Pattern("*".to_owned())),
+        before_version: Some(1),
+        require_snapshot: Some(false),
+        ..Default::default()
+    };
+    let refusal = store.connect().scavenge(request).try_collect::<Vec<_>>().await.unwrap_err();
+    assert!(refusal.to_string().contains("salvage_older_indexes"), "{refusal}");
     let then = fs::read_to_string(release.join("data/events.jsonl")).expect("answers");
     assert_lines_kept(
         "the events",

@@ -105,7 +105,7 @@ impl<'a> Search<'a> {
         let snapshots = self.read(move |reader| {
             for entry in reader.snapshots(&name)?.entries() {
                 if reader
-                    .snapshot_key(entry)?
+                    .stored_snapshot_key(entry)?
                     .is_some_and(|key| key.is_none() || wanted == Wanted::Readable)
                 {
                     return Ok(true);

@@ -57,11 +57,12 @@ pub use refusal::{
     subscriptions_changed,
 };
 pub use retention::{checked_retention, retention_status};
-pub use scavenge::{scavenge_job, scavenge_page_token, scavenge_response};
+pub use scavenge::{scavenge_during_salvage, scavenge_job, scavenge_page_token, scavenge_response};
 pub use selector::{key_refused, selector_refused};
 pub use snapshot::{
-    check_revisions_of, delete_snapshots_command, no_snapshot, save_snapshot_command, snapshot,
-    snapshot_at, snapshot_info, snapshot_page_size, snapshot_page_token, snapshot_schema_version,
+    check_revisions_of, delete_snapshots_command, no_snapshot, snapshot, snapshot_at,
+    snapshot_info, snapshot_of_erased_events, snapshot_page_size, snapshot_page_token,
+    snapshot_schema_version, snapshot_to_save,
 };
 pub use subscription::{
     check_consumer, decode_definition, definition, definition_status, start_from, subscription,

@@ -10,7 +10,7 @@ use tonic::Status;
 
 use super::append::check_not_system;
 use super::filter::filter_status;
-use super::refusal::empty_field;
+use super::refusal::{empty_field, invalid_field};
 use super::{check_stream_id, page_token};
 
 /// Ends the name in the token of a page that continues a stream. Names have no control characters.
@@ -62,6 +62,12 @@ pub(super) fn stream_pattern(pattern: &str) -> Result<StreamNameFilter, Status> 
         return Err(empty_field("pattern", "`*` matches every stream"));
     }
     StreamNameFilter::new("", pattern, "", "").map_err(filter_status)
+}
+
+/// A damaged index could choose other events than the request names.
+pub fn scavenge_during_salvage() -> Status {
+    let what = "is not possible while storage.salvage_older_indexes is set on the leader";
+    invalid_field("dry_run", "false", what)
 }
 
 /// Converts a page of a scavenge. `position` is the end of the store: it gives each page of one stream its own token.

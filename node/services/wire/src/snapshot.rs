@@ -38,8 +38,8 @@ pub fn check_revisions_of(request: &v1::ReadRequest) -> Result<(), Status> {
     }
 }
 
-/// Checks a snapshot and encodes the command that saves it.
-pub fn save_snapshot_command(request: &v1::SaveSnapshotRequest) -> Result<Bytes, Status> {
+/// Checks a snapshot and encodes its records.
+pub fn snapshot_to_save(request: &v1::SaveSnapshotRequest) -> Result<SaveSnapshot, Status> {
     check_stream_id(&request.stream_id)?;
     check_not_system(|| "stream_id".to_owned(), &request.stream_id)?;
     for (field, limit, bytes) in
@@ -68,8 +68,14 @@ pub fn save_snapshot_command(request: &v1::SaveSnapshotRequest) -> Result<Bytes,
         metadata: &request.metadata,
         source: &request.source,
     };
-    let save = SaveSnapshot::new(&draft, request.keep);
-    Ok(Command::Snapshot(SnapshotCommand::Save(save)).encode())
+    Ok(SaveSnapshot::new(&draft, request.keep))
+}
+
+/// Refuses a state that was folded before the erasure of this key.
+pub fn snapshot_of_erased_events(key: &str) -> Status {
+    let message =
+        format!("the snapshot includes events of the key {:?}, which is erased", shortened(key));
+    Reason::KeyErased.status(message, [("key", key)])
 }
 
 /// Checks a deletion of snapshots and encodes it for the proposer.

@@ -65,6 +65,9 @@ impl StateReader {
             if let Some(info) = self.snapshot_info(entry)?
                 && let Some(record) = self.snapshot_record(entry.position + 1)?
             {
+                if self.has_erased_event_key(entry, record.key_id(record.first_span()))? {
+                    return Ok(None);
+                }
                 let Some(record) = self.decrypt_record(record)? else { return Ok(None) };
                 let data = record.events().next().map(|event| record.bytes().slice_ref(event.data));
                 return Ok(data.map(|data| Snapshot { info, data }));
@@ -76,11 +79,32 @@ impl StateReader {
     /// Whether the data of a snapshot can be loaded: `None` if they are erased or removed, otherwise their key.
     #[allow(clippy::option_option, reason = "data are unreadable, plain or encrypted")]
     pub fn snapshot_key(&self, entry: &SnapshotEntry) -> Result<Option<Option<KeyId>>, ReadError> {
+        match self.stored_snapshot_key(entry)? {
+            Some(own_key) if self.has_erased_event_key(entry, own_key)? => Ok(None),
+            found => Ok(found),
+        }
+    }
+
+    /// Like [`Self::snapshot_key`], for the data in the files. Only the erasure of their own key destroys them.
+    #[allow(clippy::option_option, reason = "data are unreadable, plain or encrypted")]
+    pub fn stored_snapshot_key(
+        &self,
+        entry: &SnapshotEntry,
+    ) -> Result<Option<Option<KeyId>>, ReadError> {
         let Some(record) = self.snapshot_record(entry.position + 1)? else { return Ok(None) };
         match record.key_id(record.first_span()) {
             Some(id) if !self.is_live_key(id)? => Ok(None),
             key_id => Ok(Some(key_id)),
         }
+    }
+
+    /// The keys of the events that a snapshot includes; `None` if it has no record of them, or is removed.
+    pub fn snapshot_event_keys(
+        &self,
+        entry: &SnapshotEntry,
+    ) -> Result<Option<Vec<KeyId>>, ReadError> {
+        let Some(record) = self.snapshot_record(entry.position)? else { return Ok(None) };
+        Ok(SnapshotDescription::of(&record).ok_or_else(|| missing(entry))?.event_keys())
     }
 
     /// A page of a stream's snapshots without their data, newest first. `below`: only versions below this one. A page
@@ -113,6 +137,20 @@ impl StateReader {
             }
         }
         Ok(page)
+    }
+
+    /// Whether a snapshot includes an event with an erased key other than its own.
+    fn has_erased_event_key(
+        &self,
+        entry: &SnapshotEntry,
+        own_key: Option<KeyId>,
+    ) -> Result<bool, ReadError> {
+        for id in self.snapshot_event_keys(entry)?.unwrap_or_default() {
+            if Some(id) != own_key && !self.is_live_key(id)? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// Reads the description of a snapshot; `None` if its record was reclaimed.

@@ -15,7 +15,7 @@ use super::SNAPSHOTS_STREAM;
 use crate::encryption::DataKey;
 use crate::engine::command::CorruptCommand;
 use crate::event::codec::{Reader, put_prefixed, put_varint};
-use crate::event::{EventDraft, Malformed, RecordView, encode_record};
+use crate::event::{EventDraft, KeyId, Malformed, RecordView, encode_record};
 
 const KIND_SAVE: u8 = 1;
 const KIND_DELETE: u8 = 2;
@@ -88,6 +88,9 @@ pub(in crate::engine) struct SnapshotDescription {
     pub data_bytes: u64,
     pub content_type: String,
     pub source: String,
+    /// The keys of the events that the snapshot includes. `None`: the store had no keys, or a release before 0.2.5.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub event_keys: Option<Vec<u64>>,
 }
 
 /// The data of a record about a deletion.
@@ -107,6 +110,7 @@ impl SaveSnapshot {
             data_bytes: draft.data.len() as u64,
             content_type: draft.content_type.to_owned(),
             source: draft.source.to_owned(),
+            event_keys: None,
         });
         Self {
             stream_id: draft.stream_id.to_owned(),
@@ -121,6 +125,16 @@ impl SaveSnapshot {
     /// The stream of the snapshot.
     pub fn stream_id(&self) -> &str {
         &self.stream_id
+    }
+
+    /// The same snapshot, which counts as erased as soon as one of these keys is erased.
+    #[must_use]
+    pub fn with_event_keys(self, keys: &[KeyId]) -> Self {
+        let mut description =
+            SnapshotDescription::of(&self.description).expect("`new` has encoded a description");
+        description.event_keys = Some(keys.iter().map(|id| u64::from_be_bytes(id.0)).collect());
+        let metadata = self.description.event(self.description.first_span()).metadata;
+        Self { description: record(TYPE_SAVED, &encode_json(&description), metadata), ..self }
     }
 
     /// The same snapshot with encrypted data. Its description and metadata stay plain.
@@ -140,6 +154,10 @@ impl SnapshotDescription {
     pub fn of(record: &RecordView) -> Option<Self> {
         let event = record.events().next().filter(|event| event.event_type == TYPE_SAVED)?;
         serde_json::from_slice(event.data).ok()
+    }
+
+    pub fn event_keys(&self) -> Option<Vec<KeyId>> {
+        Some(self.event_keys.as_ref()?.iter().map(|id| KeyId(id.to_be_bytes())).collect())
     }
 }
 

@@ -103,7 +103,7 @@ pub enum StoreError {
     /// The state may be wrong, so it must not reach files, backups or other members. The log keeps its commands.
     /// It counts as retryable, because the node must keep running for the export.
     #[error(
-        "nothing is sealed after storage.salvage_older_indexes has allowed the read of a damaged index"
+        "nothing is sealed or reclaimed after storage.salvage_older_indexes has allowed the read of a damaged index"
     )]
     Salvaged,
     /// The store is stopping.

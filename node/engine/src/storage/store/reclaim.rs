@@ -119,6 +119,9 @@ impl Store {
         };
         // The runs decide which events are dropped, and no repair would bring these back.
         self.sealed().layers.iter().try_for_each(|layer| layer.run.confirm_digest())?;
+        if self.digest_checks().has_salvaged() {
+            return Err(StoreError::Salvaged);
+        }
         let reader = shared.records_reader(meta);
         let (removed, events) = count_removed(shared, &reader, removed_part)?;
         let whole = reader.amount(&meta.positions)?;

@@ -310,6 +310,16 @@ fn reclaim_waits_for_repair_of_damaged_run() {
         let failed_file = reclaimed.as_ref().err().map(StoreError::damaged_file);
         assert_eq!(failed_file, is_damaged.then_some(Some(run.as_str())));
         assert_eq!(store.checkpoint().unwrap().records.len(), usize::from(is_damaged));
+        if is_damaged {
+            // The removals in memory may come from a salvaged block, so the repair is not enough.
+            let mut staged = store.stage(&older.runs[0].file).unwrap();
+            staged.write(&contents).unwrap();
+            staged.finish().unwrap();
+            store.replace_files(&older, || ()).unwrap();
+            let reclaimed =
+                store.reclaim_records(&older.records[0].file.name, Share::Any, &removes_all);
+            assert!(matches!(reclaimed, Err(StoreError::Salvaged)), "{reclaimed:?}");
+        }
     }
 }
 

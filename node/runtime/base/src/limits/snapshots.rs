@@ -11,6 +11,8 @@ pub const SNAPSHOT_DELETION_LOCKS: usize = 32;
 pub const SNAPSHOTS_PAGE_MAX: usize = 100;
 /// Bytes of metadata after which such a page ends. By default, clients accept messages of up to 4 MiB.
 pub const SNAPSHOTS_PAGE_BYTES: usize = 2 << 20;
+/// Pages of events that a save reads for their keys. If it includes more new events, the pages are spread evenly.
+pub const SNAPSHOT_KEY_PAGES_MAX: u64 = 500;
 
 const _: () = {
     let texts = 2 * STREAM_ID_BYTES_MAX + CONTENT_TYPE_BYTES_MAX + SNAPSHOT_SOURCE_BYTES_MAX;

@@ -104,6 +104,9 @@ impl ScavengeService {
         request: v1::ScavengeRequest,
     ) -> Result<v1::ScavengeResponse, Status> {
         leading.require_level(FeatureLevel::SCAVENGES)?;
+        if !request.dry_run && leading.member.store().digest_checks().salvages_runs() {
+            return Err(wire::scavenge_during_salvage());
+        }
         let _running = self.running.enter()?;
         let after = wire::scavenge_page_token(&request)?;
         let offload = leading.member.offload();

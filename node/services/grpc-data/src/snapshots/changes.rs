@@ -4,7 +4,7 @@ use futures::future::OptionFuture;
 use reckon_api::text::is_blank;
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
-use reckon_engine::engine::{FeatureLevel, Outcome};
+use reckon_engine::engine::{Command, FeatureLevel, Outcome, SnapshotCommand};
 use reckon_raft::Member;
 use reckon_requests::decide::{Arrival, Decision, Effect};
 use reckon_requests::{admission, wire};
@@ -21,7 +21,11 @@ impl SnapshotsService {
         request: v1::SaveSnapshotRequest,
         arrival: Arrival,
     ) -> Result<v1::SaveSnapshotResponse, Status> {
-        let command = wire::save_snapshot_command(&request)?;
+        let mut save = wire::snapshot_to_save(&request)?;
+        if let Some(keys) = self.find_event_keys(&request, arrival.deadline).await? {
+            save = save.with_event_keys(&keys);
+        }
+        let command = Command::Snapshot(SnapshotCommand::Save(save)).encode();
         let data_bytes = request.data.len();
         let stream_id = request.stream_id.clone();
         let member = self.admission.node().member();

@@ -2,6 +2,7 @@
 //! This file maps the calls to their implementations in the other files.
 
 mod changes;
+mod event_keys;
 mod last_state;
 mod reads;
 

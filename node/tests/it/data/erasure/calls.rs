@@ -1,16 +1,12 @@
-//! Appends, reads and snapshots before and after an erasure, and refused requests.
+//! Appends and reads before and after an erasure, and refused requests.
 
 use futures::TryStreamExt as _;
 use reckon_api::v1::keys_client::KeysClient;
-use reckon_api::v1::snapshots_client::SnapshotsClient;
 use reckon_api::{Reason, v1};
 use reckon_testkit::{Store, one_node};
 use uuid::Uuid;
 
-use super::{
-    SECRET, any_file_contains, assert_only_first_user_erased, prefix_rule, refusal,
-    start_with_users,
-};
+use super::{SECRET, assert_only_first_user_erased, prefix_rule, refusal, start_with_users};
 use crate::client_calls::{event, read_stream};
 use crate::data::append;
 
@@ -53,26 +49,6 @@ async fn retry_is_recognised_after_erasure_and_renewal() {
     let events = read_stream(&client, "user-1").await;
     assert_eq!(events.iter().map(|event| event.erased).collect::<Vec<_>>(), [true, true, false]);
     assert_only_first_user_erased(&client).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn snapshot_is_encrypted_and_erased() {
-    let (mut store, client) = start_with_users(1, &[]).await;
-    let mut snapshots = SnapshotsClient::new(store.nodes[0].channel());
-    let save = v1::SaveSnapshotRequest {
-        stream_id: "user-1".to_owned(),
-        data: SECRET.into(),
-        ..Default::default()
-    };
-    let load = v1::LoadSnapshotRequest { stream_id: "user-1".to_owned(), ..Default::default() };
-    snapshots.save(save.clone()).await.unwrap();
-    let loaded = snapshots.load(load.clone()).await.unwrap().into_inner();
-    assert_eq!(loaded.snapshot.unwrap().data, SECRET);
-    client.erase_stream("user-1").await.unwrap();
-    assert_eq!(refusal(snapshots.load(load).await), Some(Reason::SnapshotNotFound));
-    assert_eq!(refusal(snapshots.save(save).await), Some(Reason::KeyErased));
-    store.nodes[0].kill();
-    assert!(!any_file_contains(&store.nodes[0].data, SECRET.as_bytes()));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

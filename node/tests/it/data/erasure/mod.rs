@@ -5,6 +5,7 @@ mod calls;
 mod copies;
 mod master_keys;
 mod scavenges;
+mod snapshots;
 mod uncovered;
 mod versions;
 
