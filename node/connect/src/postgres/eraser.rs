@@ -74,6 +74,9 @@ impl<'a> Eraser<'a> {
             self.state =
                 self.sink.watch(&database, Work::Poll, SchemaState::find(&database)).await?;
         }
+        if self.state.as_ref().is_some_and(|it| it.has_new_refreshes) {
+            self.sink.watch(&database, Work::Erasure, note_refreshes(&database)).await?;
+        }
         self.database = Some(database);
         if self.state.take_if(|it| it.is_loaded_twice).is_some() {
             return Err(Cause::TablesMixed.with(format!(
@@ -247,6 +250,14 @@ pub async fn keep_retrying(sink: &Sink<'_>) -> Infallible {
             sleep(elapsed.max(*RETRY_PAUSE.end())).await;
         }
     }
+}
+
+/// Leaves it to a later round if a slow writer keeps the lock.
+async fn note_refreshes(database: &Database) -> Result<(), Problem> {
+    if database.try_begin(Role::Eraser).await? {
+        database.run_script("SELECT {schema}.reckon_note_refreshes(); COMMIT").await?;
+    }
+    Ok(())
 }
 
 /// Returns whether all of these retries have succeeded.

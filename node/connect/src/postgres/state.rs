@@ -19,6 +19,8 @@ pub struct SchemaState {
     pub restricted_tables: Option<String>,
     /// The materialized views that have had no refresh since an erasure. An older one may be the source of a newer one.
     pub outdated_views: Option<String>,
+    /// A materialized view was refreshed, and `reckon_changed` has no record of it yet.
+    pub has_new_refreshes: bool,
     pub is_loaded_twice: bool,
 }
 
@@ -38,7 +40,7 @@ pub enum RebuildPhase {
 /// It locks `reckon_state` first, as `DROP SCHEMA` does.
 const READ: &str = "
     SELECT setup_digest, rebuild_digest, rebuild_failure, rebuild_readers IS NOT NULL AS is_complete,
-      is_loaded_twice, outdated_views,
+      is_loaded_twice, outdated_views, EXISTS (SELECT FROM {schema}.reckon_versions_to_note()) AS has_new_refreshes,
       (SELECT count(*) FROM pg_namespace WHERE nspname IN ('{next}', '{work}')) AS schemas,
       rebuild_source IS NOT DISTINCT FROM to_regclass('{schema}.events')::oid AS has_source,
       abs(extract(epoch FROM clock_timestamp() - switched_at))::float8 AS switched_s,
@@ -96,6 +98,7 @@ impl SchemaState {
             abandoned_tables: row.try_get("abandoned")?,
             restricted_tables,
             outdated_views: row.try_get("outdated_views")?,
+            has_new_refreshes: row.try_get("has_new_refreshes")?,
             is_loaded_twice: row.try_get("is_loaded_twice")?,
         })
     }

@@ -1,6 +1,6 @@
 //! Removals and erasures reach the derived tables and views, or the sink says that they have not.
 
-use super::{Fixture, append, assert_fails, event, trigger};
+use super::{Fixture, PROCEED, SLEEPING, WAIT, append, assert_fails, event, trigger};
 
 const NAMES: &str = "SELECT string_agg(stream, ' ' ORDER BY stream) FROM public.names";
 const SAMPLED: &str = "SELECT string_agg(DISTINCT tablename, ' ') FROM pg_stats s WHERE schemaname = 'public' AND s::text ~ 'is Ada'";
@@ -57,6 +57,113 @@ async fn copies_elsewhere_are_analyzed_or_named() {
     }
     fixture.write("setup.sql", "SELECT 1");
     assert!(fixture.read_log("all --rebuild").await.contains("has filled public.names"));
+}
+
+#[tokio::test]
+async fn refresh_counts_only_after_that_of_its_sources() {
+    let Some(fixture) = start_filled().await else { return };
+    let database = &fixture.database;
+    let refresh = async |views: &str| {
+        for transaction in views.split(", ") {
+            let statements =
+                transaction.split(' ').map(|it| format!("REFRESH MATERIALIZED VIEW {it};"));
+            database.query(&statements.collect::<String>()).await;
+        }
+        let log = fixture.read_log("all").await;
+        let named = log.rsplit_once("may still be in ").and_then(|it| it.1.split_once(';'));
+        named.map_or("", |it| it.0).replace("public.", "")
+    };
+    database
+        .query(
+            "CREATE MATERIALIZED VIEW a AS TABLE names; CREATE VIEW shown AS TABLE a;
+             CREATE MATERIALIZED VIEW b AS TABLE shown; CREATE MATERIALIZED VIEW c AS TABLE b",
+        )
+        .await;
+    fixture.reckon("erase --stream user-1 --yes");
+    fixture.catch_up("all").await.unwrap();
+    assert_eq!(refresh("b, a, c").await, "b, c");
+    assert_eq!(refresh("c b").await, "c");
+    database.query("CREATE MATERIALIZED VIEW d AS TABLE c").await;
+    assert_eq!(refresh("c").await, "d");
+    assert_eq!(refresh("d").await, "");
+    assert_eq!(refresh("a").await, "");
+    assert_eq!(database.query("SELECT count(*) FROM d").await, "2");
+
+    fixture.reckon("erase --stream user-2 --yes");
+    fixture.catch_up("all").await.unwrap();
+    assert_eq!(refresh("b, a").await, "b, c, d");
+    fixture.reckon("stream delete user-1 --yes");
+    assert_eq!(refresh("a").await, "b, c, d");
+    assert_eq!(refresh("b c d").await, "");
+}
+
+#[tokio::test]
+async fn refresh_beside_that_of_its_source_is_too_early() {
+    let Some(fixture) = start_filled().await else { return };
+    let database = &fixture.database;
+    database
+        .query(&format!(
+            "CREATE TABLE model.proceed AS SELECT; CREATE FUNCTION wait() RETURNS int LANGUAGE plpgsql AS $$ BEGIN {WAIT}; RETURN 1; END $$;
+             CREATE MATERIALIZED VIEW a AS TABLE names; CREATE UNIQUE INDEX ON a (stream);
+             CREATE MATERIALIZED VIEW b AS SELECT *, wait() FROM a; DELETE FROM model.proceed"
+        ))
+        .await;
+    fixture.reckon("erase --stream user-1 --yes");
+    fixture.catch_up("all").await.unwrap();
+    let sink = fixture.start_sink();
+    let others = async {
+        database.wait_for(SLEEPING, "1").await;
+        let is_noted = "SELECT c.xmax::text = ANY(versions) FROM model.reckon_changed, pg_class c
+            WHERE name = 'public.b' AND c.oid = 'b'::regclass";
+        database.wait_for(is_noted, "t").await;
+        database.query("REFRESH MATERIALIZED VIEW CONCURRENTLY a").await;
+        let is_cleared = "SELECT versions FROM model.reckon_changed WHERE name = 'public.a'";
+        database.wait_for(is_cleared, "{}").await;
+        database.query(PROCEED).await;
+    };
+    tokio::join!(database.query("REFRESH MATERIALIZED VIEW b"), others);
+    drop(sink);
+    assert!(fixture.read_log("all").await.contains("may still be in public.b;"));
+}
+
+#[tokio::test]
+async fn data_is_kept_unless_no_trigger_can_read_it() {
+    let Some(fixture) = Fixture::start(1, "SELECT 1").await else { return };
+    fixture.catch_up("all").await.unwrap();
+    let database = &fixture.database;
+    database
+        .query(
+            "ALTER TABLE model.events ADD tenant text, ADD name text GENERATED ALWAYS AS (data->>'name') STORED;
+             CREATE FUNCTION model.look_up() RETURNS text RETURN (SELECT min(name) FROM model.events)",
+        )
+        .await;
+    let after = |body| trigger("t", "UPDATE", body);
+    let before = |body| after(body).replace("AFTER", "BEFORE");
+    let rule =
+        |action| format!("CREATE OR REPLACE RULE r AS ON UPDATE TO model.events DO {action}");
+    let built_in = "CREATE TRIGGER t BEFORE UPDATE ON model.events FOR EACH ROW
+        EXECUTE FUNCTION suppress_redundant_updates_trigger()";
+    for (create, may_read) in [
+        (after("PERFORM OLD.stream, old . \"position\", OLD.tenant, NEW; RETURN OLD"), "f"),
+        (after("-- not OLD.data\nPERFORM model.look_up()"), "f"),
+        (before("PERFORM lower(NEW.stream)"), "f"),
+        (after("PERFORM '--' || OLD.data_bytes"), "t"),
+        (after("PERFORM to_jsonb(OLD)"), "t"),
+        (after("PERFORM OLD.name"), "t"),
+        (before("PERFORM data FROM model.events"), "t"),
+        (before("PERFORM model.look_up()"), "t"),
+        (after("/* -- */ PERFORM OLD.data"), "t"),
+        (built_in.to_owned(), "t"),
+        (rule("INSTEAD NOTHING"), "f"),
+        (rule("ALSO SELECT data FROM model.events WHERE position = OLD.position"), "t"),
+    ] {
+        database.query(&format!("DROP TRIGGER IF EXISTS t ON model.events; {create}")).await;
+        assert_eq!(
+            database.query("SELECT model.reckon_reads_old_data()").await,
+            may_read,
+            "{create}"
+        );
+    }
 }
 
 #[tokio::test]

@@ -64,16 +64,31 @@ CREATE FUNCTION {schema}.reckon_refuse_hidden(used oid[], written oid[]) RETURNS
         {schema}.reckon_hidden(used, written, false))
 $$;
 
--- Whether an update trigger or rule of `events` names `OLD.data`, the whole row `OLD`, or a table of the old rows.
+-- Whether an update trigger or rule of `events` may read the data of a row. Only a source in SQL or PL/pgSQL can show that it
+-- does not. A rule and a `BEFORE` trigger can also read the row from the table, or through a view or function.
 CREATE FUNCTION {schema}.reckon_reads_old_data() RETURNS boolean STABLE LANGUAGE sql AS $$
+    WITH actions (definition, body, is_sql, runs_before) AS (
+        -- 16 is the bit of `UPDATE`, and 2 that of `BEFORE`.
+        SELECT pg_get_triggerdef(t.oid), prosrc, lanname = 'plpgsql', tgtype & 2 <> 0
+        FROM pg_trigger t JOIN pg_proc p ON p.oid = tgfoid JOIN pg_language l ON l.oid = prolang
+        WHERE tgrelid = to_regclass('{schema}.events') AND NOT tgisinternal AND NOT tgname ^@ 'reckon_' AND tgtype & 16 <> 0
+        UNION ALL
+        SELECT '', regexp_replace(pg_get_ruledef(oid), '^.*?\mON UPDATE TO \S*?events', ''), true, true
+        FROM pg_rewrite WHERE ev_class = to_regclass('{schema}.events') AND ev_type = '2'
+    ), harmless (pattern) AS (
+        SELECT format('\mreturn\s+old\s*;|\mold\s*\.\s*"?(%s)\M', string_agg(attname, '|')) FROM pg_attribute
+        WHERE attrelid = to_regclass('{schema}.events') AND attname ~ '^\w+$' AND attname NOT IN ('data', 'data_bytes')
+          AND attgenerated = ''
+    ), ways_to_table (word) AS (
+        SELECT lower(name) FROM (
+            SELECT relname, relnamespace FROM pg_class WHERE relkind = 'v' UNION ALL SELECT proname, pronamespace FROM pg_proc
+        ) AS objects (name, namespace)
+        WHERE namespace NOT IN ('pg_catalog'::regnamespace, 'information_schema'::regnamespace)
+        UNION VALUES ('events'), ('execute'))
     SELECT EXISTS (
-        SELECT FROM (
-            SELECT concat(pg_get_triggerdef(t.oid), ' ', prosrc) FROM pg_trigger t JOIN pg_proc p ON p.oid = tgfoid
-            WHERE tgrelid = to_regclass('{schema}.events') AND NOT tgisinternal AND NOT tgname ^@ 'reckon_' AND tgtype & 16 <> 0
-            UNION ALL
-            SELECT pg_get_ruledef(oid) FROM pg_rewrite WHERE ev_class = to_regclass('{schema}.events') AND ev_type = '2'
-        ) AS source (code)
-        WHERE regexp_replace(code, '--[^\n]*|\mreturn\s+old\s*;', '', 'gi') ~* '\mold\M(?!\s*\.)|\mold\s*\.\s*"?(data|\*)')
+        SELECT FROM actions, harmless, regexp_replace(body, '^([^''"/]*)--.*$', '\1', 'gn') AS code
+        WHERE NOT is_sql OR regexp_replace(definition || ' ' || code, pattern, '', 'gi') ~* '\mold\M'
+          OR runs_before AND regexp_split_to_array(lower(code), '\W+') && ARRAY(TABLE ways_to_table))
 $$;
 
 -- Without the right, `ANALYZE` skips a table and succeeds.
@@ -101,19 +116,76 @@ CREATE FUNCTION {schema}.reckon_is_unrefreshed(versions text[], earlier text[]) 
     SELECT (versions[1] = ANY(earlier) OR versions[2] = ANY(earlier) AND versions[3] <> ALL(earlier)) IS TRUE
 $$;
 
--- The relations of `reckon_changed`. Unlike `to_regclass`, the join needs no right on their schemas.
--- `ANALYZE` keeps the old values of an empty materialized view, which can get no placeholder.
+-- Unlike `to_regclass`, this needs no right on the schema.
+CREATE FUNCTION {schema}.reckon_named(name text) RETURNS oid STABLE LANGUAGE sql AS $$
+    SELECT oid FROM pg_class
+    WHERE relname = (parse_ident(name))[2]::name AND relnamespace = to_regnamespace(quote_ident((parse_ident(name))[1]))
+$$;
+
+-- These relations, and the views that read them directly or through other views.
+CREATE FUNCTION {schema}.reckon_used_by(relations oid[]) RETURNS SETOF oid STABLE LANGUAGE sql ROWS 10 AS $$
+    WITH RECURSIVE reached (id) AS (
+        SELECT unnest(relations)
+        UNION
+        SELECT ev_class FROM reached JOIN pg_depend ON refclassid = 'pg_class'::regclass AND refobjid = id
+        JOIN pg_rewrite w ON classid = 'pg_rewrite'::regclass AND w.oid = objid WHERE ev_type = '1')
+    TABLE reached
+$$;
+
+-- The rows of `reckon_changed` that refreshes have outdated, with their new values.
+-- A materialized view copies the old rows of another one, so its refresh counts only after that of the other.
+CREATE FUNCTION {schema}.reckon_versions_to_note() RETURNS TABLE (name text, versions text[], is_erased boolean)
+STABLE LANGUAGE plpgsql ROWS 10 SET jit = off AS $$
+#variable_conflict use_column
+BEGIN
+    IF NOT EXISTS (SELECT FROM {schema}.reckon_changed WHERE versions <> '{}') THEN
+        RETURN;
+    END IF;
+    RETURN QUERY WITH views AS (
+        SELECT c.oid AS id, {schema}.reckon_name(c.oid) AS name, relispopulated, versions, is_erased,
+            {schema}.reckon_versions(c.oid) || c.xmax::text AS current_versions,
+            {schema}.reckon_is_unrefreshed({schema}.reckon_versions(c.oid), versions) AS is_unrefreshed,
+            ARRAY[-age(c.xmin), c.cmin::text::bigint] AS refreshed_at, c.xmax AS refresher
+        FROM (SELECT DISTINCT reader FROM {schema}.reckon_changed, {schema}.reckon_used_by(ARRAY[{schema}.reckon_named(name)]) AS reader
+              WHERE versions <> '{}') AS readers
+        JOIN pg_class c ON c.oid = reader AND relkind = 'm'
+        LEFT JOIN {schema}.reckon_changed k ON k.name = {schema}.reckon_name(c.oid)
+    ), stale AS (
+        SELECT copy AS id, bool_or(source.is_erased) AS is_erased,
+            -- A refresh that runs before the commit of that of its source still reads the old rows.
+            bool_or(source.is_unrefreshed AND copy = reader.id AND reader.refresher <> source.refresher) AS is_too_early
+        FROM views source, {schema}.reckon_used_by(ARRAY[source.id]) AS reader_id
+        JOIN views reader ON reader.id = reader_id, {schema}.reckon_used_by(ARRAY[reader.id]) AS copy
+        WHERE source.versions <> '{}' AND (source.is_unrefreshed OR reader.refreshed_at < source.refreshed_at)
+        GROUP BY copy)
+    SELECT name, CASE WHEN stale.id IS NOT NULL AND relispopulated THEN current_versions ELSE '{}' END,
+        coalesce(stale.is_erased, views.is_erased)
+    FROM views LEFT JOIN stale USING (id)
+    WHERE CASE WHEN stale.id IS NOT NULL AND relispopulated
+               THEN NOT is_unrefreshed OR stale.is_erased <> views.is_erased OR is_too_early AND refresher::text <> ALL(versions)
+               ELSE versions <> '{}' END;
+END $$;
+
+-- Without this record, a later refresh of a view would outdate the views that read it again.
+CREATE FUNCTION {schema}.reckon_note_refreshes() RETURNS void LANGUAGE plpgsql AS $$
+BEGIN
+    INSERT INTO {schema}.reckon_changed SELECT * FROM {schema}.reckon_versions_to_note()
+    ON CONFLICT (name) DO UPDATE SET versions = excluded.versions, is_erased = excluded.is_erased;
+END $$;
+
+-- The relations of `reckon_changed`. `ANALYZE` keeps the old values of an empty materialized view, which can get no placeholder.
 CREATE FUNCTION {schema}.reckon_copies()
 RETURNS TABLE (id oid, name text, is_view boolean, is_outdated boolean, keeps_samples boolean)
 STABLE LANGUAGE plpgsql ROWS 10 SET jit = off AS $$
 #variable_conflict use_column
 BEGIN
-    RETURN QUERY SELECT c.oid, name, relkind = 'm', is_erased AND {schema}.reckon_is_unrefreshed({schema}.reckon_versions(c.oid), versions),
+    RETURN QUERY WITH newer AS (SELECT * FROM {schema}.reckon_versions_to_note())
+    SELECT c.oid, name, relkind = 'm', is_erased AND {schema}.reckon_is_unrefreshed({schema}.reckon_versions(c.oid), versions),
         is_erased AND reltuples = 0 AND EXISTS (
             SELECT FROM pg_stats WHERE schemaname = (parse_ident(name))[1]::name AND tablename = relname
               AND num_nonnulls(most_common_vals, histogram_bounds, most_common_elems) > 0)
-    FROM {schema}.reckon_changed JOIN pg_class c
-      ON relname = (parse_ident(name))[2]::name AND relnamespace = to_regnamespace(quote_ident((parse_ident(name))[1]));
+    FROM (TABLE newer UNION ALL SELECT * FROM {schema}.reckon_changed WHERE name NOT IN (SELECT name FROM newer)) AS changed
+    JOIN pg_class c ON c.oid = {schema}.reckon_named(name);
 END $$;
 
 -- Follows the triggers of a removal or erasure, in their transaction. Fails if they may have missed rows.
@@ -134,15 +206,14 @@ BEGIN
     IF NOT has_keys THEN
         RETURN;
     END IF;
-    WITH RECURSIVE reached (id) AS (
-        SELECT unnest(id || ARRAY(SELECT relid::oid FROM pg_partition_ancestors(id))) FROM unnest(tables.written) AS id
-        UNION
-        SELECT ev_class FROM reached JOIN pg_depend ON refclassid = 'pg_class'::regclass AND refobjid = id
-        JOIN pg_rewrite w ON classid = 'pg_rewrite'::regclass AND w.oid = objid WHERE ev_type = '1'
+    PERFORM {schema}.reckon_note_refreshes();
+    WITH reached (id) AS (
+        SELECT {schema}.reckon_used_by(ARRAY(
+            SELECT unnest(id || ARRAY(SELECT relid::oid FROM pg_partition_ancestors(id))) FROM unnest(tables.written) AS id))
     ), changed AS (
         SELECT {schema}.reckon_name(id) AS name, CASE
-            -- A trigger has refreshed it.
-            WHEN relkind = 'm' AND id = ANY(tables.written) THEN '{}'
+            -- A trigger has refreshed it, but possibly before a view that it reads.
+            WHEN relkind = 'm' AND id = ANY(tables.written) THEN '{refreshed}'
             -- A running refresh still reads the old rows.
             WHEN relkind = 'm' THEN {schema}.reckon_versions(id) || c.xmax::text
             WHEN {schema}.reckon_may_analyze(id) THEN '{}'
