@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use reckon_api::v1::change_item::Kind;
 use reckon_api::v1::{ChangeBatch, HistoryMark, ReaderCheckpoint};
 
-use crate::limits::{BACKLOG_BYTES_MAX, CHANGE_OVERHEAD_BYTES};
+use crate::limits::{BACKLOG_BYTES_MAX, CHANGE_OVERHEAD_BYTES, LONG_BACKLOG_BYTES};
 
 /// A place between two atomic appends.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -44,6 +44,10 @@ enum Entry {
 impl Backlog {
     pub fn is_empty(&self) -> bool {
         self.entries.is_empty()
+    }
+
+    pub const fn is_long(&self) -> bool {
+        self.bytes >= LONG_BACKLOG_BYTES
     }
 
     pub const fn is_full(&self) -> bool {

@@ -8,13 +8,16 @@ pub const BACKLOG_BYTES_MAX: usize = 8 << 20;
 /// Memory of a change in addition to its encoded size.
 pub const CHANGE_OVERHEAD_BYTES: usize = 500;
 
-/// Changes in one transaction, as far as atomic appends allow it.
+/// Changes that a transaction writes at a time, as far as atomic appends allow it.
 pub const TRANSACTION_CHANGES: RangeInclusive<usize> = 8..=10_000;
 /// Intended time for these changes. A trigger that updates one row slows down with each update in a transaction.
 pub const TRANSACTION_TIME: RangeInclusive<Duration> =
     Duration::from_millis(150)..=Duration::from_millis(500);
 /// Within that range, a transaction takes this many times as long as its begin and commit.
 pub const TRANSACTION_OVERHEAD_FACTOR: u32 = 20;
+/// Without triggers, a younger transaction takes further changes from a backlog of at least this size.
+pub const TRANSACTION_EXTENSION_TIME: Duration = Duration::from_millis(200);
+pub const LONG_BACKLOG_BYTES: usize = BACKLOG_BYTES_MAX / 4;
 /// Behind a backlog, one commit in this time waits for the disk and the standbys of PostgreSQL.
 pub const DURABLE_COMMIT_INTERVAL: Duration = Duration::from_secs(2);
 /// Bytes of one message of `COPY`. The server must be busy with it while the sink decodes a batch of the store.

@@ -58,6 +58,11 @@ impl<'a> Rows<'a> {
         })
     }
 
+    /// Rules count as triggers.
+    pub const fn has_triggers(&self) -> bool {
+        self.effects.is_some()
+    }
+
     /// Verifies the changes. Must precede the commit, after which a pooler may use a session without the statement.
     pub async fn close(self) -> Result<(), Problem> {
         if let Some(effects) = &self.effects {
@@ -170,6 +175,8 @@ impl<'a> Rows<'a> {
                         .into(),
                 )
                 .await?;
+                // The task of the connection must transmit it before this thread encodes the next one.
+                tokio::task::yield_now().await;
             }
         }
         encoder.0.put_i16(-1);
@@ -207,7 +214,7 @@ impl<'a> Rows<'a> {
         let is_removed =
             "events.stream = removal.stream AND events.version < removal.first_version";
         // Only triggers can observe the order.
-        let statement = if self.effects.is_some() {
+        let statement = if self.has_triggers() {
             format!(
                 "SELECT has_keys, {schema}.reckon_delete('{schema}.events', positions) FROM {listed}, LATERAL (
                    SELECT count(key_id) > 0 AS has_keys, coalesce(array_agg(position), '{{}}') AS positions

@@ -16,11 +16,11 @@ use super::lock::Role;
 use super::rows::Rows;
 use super::watchdog::Work;
 use super::{Sink, setup};
-use crate::backlog::{Backlog, Checkpoint};
+use crate::backlog::{Backlog, Checkpoint, Chunk};
 use crate::inbox::Inbox;
 use crate::limits::{
     DURABLE_COMMIT_INTERVAL, HALVINGS_MAX, RETRY_PAUSE, STANDBY_INTERVAL, TRANSACTION_CHANGES,
-    TRANSACTION_OVERHEAD_FACTOR, TRANSACTION_TIME,
+    TRANSACTION_EXTENSION_TIME, TRANSACTION_OVERHEAD_FACTOR, TRANSACTION_TIME,
 };
 use crate::problem::{Cause, Problem};
 use crate::status::Part;
@@ -246,21 +246,34 @@ impl<'a> Writer<'a> {
     ) -> Result<bool, Interruption> {
         let started = Instant::now();
         let mut rows = self.begin(database).await?;
-        let (begin, mut events, mut positions) = (started.elapsed(), 0, None);
+        let begin = started.elapsed();
+        let mut events = 0;
+        let mut positions = None;
+        let mut prepared = None;
         let end = loop {
-            while backlog.is_empty() {
-                backlog.push(inbox.next().await?.ok_or(Interruption::Again)?);
-            }
-            inbox.fill(backlog);
-            let (chunk, started) = (backlog.take(self.changes_max, &self.cuts), Instant::now());
+            let chunk = match prepared.take() {
+                Some(chunk) => chunk,
+                None => self.wait_for_chunk(inbox, backlog).await?,
+            };
             positions = chunk.positions().or(positions);
-            self.sink.prefetcher.request(&chunk.changes);
-            let (size, keeps_removed) = (chunk.changes.len(), self.sink.options.keep_removed);
-            let applying = rows.apply(chunk.changes, keeps_removed, || inbox.fill(backlog));
+            // Without triggers, the pause between two transactions would take a tenth of the time of a backfill.
+            // Before a refused event, each chunk commits alone: the next one would roll it back.
+            let may_extend = !rows.has_triggers()
+                && positions.is_none_or(|(first, _)| first >= self.cuts[2])
+                && started.elapsed() < TRANSACTION_EXTENSION_TIME;
+            let meanwhile = || {
+                inbox.fill(backlog);
+                if may_extend && prepared.is_none() && backlog.is_long() {
+                    prepared = Some(self.take_chunk(backlog));
+                }
+            };
+            let size = chunk.changes.len();
+            let started = Instant::now();
+            let applying = rows.apply(chunk.changes, self.sink.options.keep_removed, meanwhile);
             let applied = self.watch(database, applying).await;
             events += applied.map_err(|problem| self.locate(problem, positions))?;
             self.changes_max = adapt_size(self.changes_max, size, started.elapsed(), self.overhead);
-            if let Some(end) = chunk.end {
+            if let Some(end) = chunk.end.filter(|_| prepared.is_none()) {
                 break end;
             }
         };
@@ -280,6 +293,24 @@ impl<'a> Writer<'a> {
         }
         (self.pause, self.halvings) = (None, 0);
         Ok(end.caught_up)
+    }
+
+    async fn wait_for_chunk(
+        &self,
+        inbox: &mut Inbox,
+        backlog: &mut Backlog,
+    ) -> Result<Chunk, Interruption> {
+        while backlog.is_empty() {
+            backlog.push(inbox.next().await?.ok_or(Interruption::Again)?);
+        }
+        inbox.fill(backlog);
+        Ok(self.take_chunk(backlog))
+    }
+
+    fn take_chunk(&self, backlog: &mut Backlog) -> Chunk {
+        let chunk = backlog.take(self.changes_max, &self.cuts);
+        self.sink.prefetcher.request(&chunk.changes);
+        chunk
     }
 
     async fn begin<'d>(&self, database: &'d Database) -> Result<Rows<'d>, Interruption>

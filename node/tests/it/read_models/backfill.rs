@@ -66,6 +66,22 @@ async fn stopped_sink_acknowledges_all_that_the_table_has() {
 }
 
 #[tokio::test]
+async fn refused_event_in_long_backlog_is_located() {
+    let setup = "ALTER TABLE events ADD CONSTRAINT small CHECK (version <> 7050)";
+    let Some(fixture) = Fixture::start(1, setup).await else { return };
+    let client = fixture.store.connect();
+    let events = vec![event(format!("{:?}", "x".repeat(2_000))); 100];
+    for _ in 0..100 {
+        append(&client, &["order-1"], &events).await;
+    }
+    assert_fails(fixture.catch_up("all").await, &["TriggerFailed", "at position 7051:"]);
+    assert_eq!(fixture.database.query("SELECT count(*) FROM model.events").await, "7000");
+    fixture.database.query("ALTER TABLE model.events DROP CONSTRAINT small").await;
+    fixture.catch_up("all").await.unwrap();
+    fixture.assert_equals_export(&fixture.store).await;
+}
+
+#[tokio::test]
 async fn second_connection_reads_the_index_and_ends_afterwards() {
     let Some(fixture) = Fixture::start(1, "").await else { return };
     append_backlog(&fixture).await;
