@@ -219,6 +219,15 @@ impl NodeProcess {
         status.expect("waiting does not panic").expect("the process can be waited for").success()
     }
 
+    /// Starts the process again if it has ended by itself.
+    pub fn restart_if_exited(&mut self) {
+        let child = self.child.as_mut().expect("a started process");
+        if child.try_wait().expect("the process can be waited for").is_some() {
+            self.child = None;
+            self.start();
+        }
+    }
+
     /// Fails the test at once when the process has exited.
     pub(crate) fn check_alive(&self) {
         if let Some(child) = &self.child {

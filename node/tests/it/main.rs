@@ -11,6 +11,7 @@ mod command_table;
 mod connections;
 mod console;
 mod consumers;
+mod damage_sweep;
 mod damaged_folder;
 mod data;
 mod discovery;
