@@ -160,6 +160,14 @@ async fn damaged_older_index_is_only_salvaged() {
     };
     let refusal = store.connect().scavenge(request).try_collect::<Vec<_>>().await.unwrap_err();
     assert!(refusal.to_string().contains("salvage_older_indexes"), "{refusal}");
+    assert!(reckon(&store.nodes[0], &["checkpoint"]).contains("will be sealed"));
+    let url = format!("file://{}", log.with_extension("backups").display());
+    let request = v1::CreateBackupRequest { url, ..Default::default() };
+    let backup = async {
+        store.nodes[0].backups().create(request).await?.into_inner().try_collect::<Vec<_>>().await
+    };
+    let refusal = backup.await.unwrap_err();
+    assert!(refusal.message().contains("salvage_older_indexes"), "{refusal}");
     let then = fs::read_to_string(release.join("data/events.jsonl")).expect("answers");
     assert_lines_kept(
         "the events",

@@ -32,6 +32,7 @@ impl Checkpoint {
         if output.is_json() {
             return output.json(&PrintedCheckpoint { seal, sealed_position });
         }
-        output.line(&format!("seal {seal}: all events below position {sealed_position} are sealed"))
+        let state = if self.wait { "are sealed" } else { "will be sealed; --wait confirms that" };
+        output.line(&format!("seal {seal}: all events below position {sealed_position} {state}"))
     }
 }

@@ -140,6 +140,12 @@ impl BackupsService {
 
     /// Requests a seal from the leader, waits until the sealed files are on this node, and protects them from deletion.
     async fn seal_here(&self, member: &Member) -> Result<Pin, Status> {
+        if member.store().digest_checks().has_salvaged() {
+            return Err(Reason::NotReady.plain(
+                "this node makes no backup after storage.salvage_older_indexes has allowed the read of a damaged index; \
+                 export the events instead",
+            ));
+        }
         let deadline = Instant::now() + limits::BACKUP_SEAL_TIMEOUT;
         let arrival = Arrival { forwarded: false, deadline, trace: None };
         let route = Route::without_retries(&self.forwarder, member, arrival);

@@ -70,7 +70,7 @@ pub fn resume(
     if saved.selection != selection(state) {
         return Err(Reason::SelectorChanged.plain(
             "the checkpoint is of a subscription with another selector or partition; use that subscription, or \
-             rebuild the read model",
+             fill a new read model from the store",
         ));
     }
     let (reader, history) = (member.reader(), history(member));
@@ -107,7 +107,7 @@ pub fn resume(
     Err(Reason::HistoryChanged.status(
         format!(
             "the history of the store has changed, for example by a restore: the reader has an event or removal at \
-             position {position}, but {cause}; rebuild the read model"
+             position {position}, but {cause}; fill a new read model from the store"
         ),
         [("position", position.to_string())],
     ))

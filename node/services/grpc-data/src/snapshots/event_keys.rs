@@ -17,6 +17,7 @@ use tokio::time::Instant;
 use tonic::Status;
 
 use super::SnapshotsService;
+use super::reads::removed_below;
 
 /// The events of a stream up to the version of a snapshot.
 #[derive(Debug, Clone)]
@@ -80,19 +81,28 @@ impl IncludedEvents {
         let earlier = saved.entries().iter().filter(|entry| entry.version <= self.version);
         let previous = earlier
             .max_by_key(|entry| (entry.schema_version == self.schema_version, entry.version));
-        let mut new_ids =
-            self.read_ids(reader, previous.map_or(0, |it| it.version + 1), self.version)?;
-        let mut unrecorded_ids = BTreeSet::new();
+        let first_new = previous.map_or(0, |it| it.version + 1);
+        let mut new_ids = self.read_ids(reader, first_new, self.version)?;
+        // The state need not include these events, so their erased keys are no reason for a refusal.
+        let mut possible_ids = BTreeSet::new();
         if let Some(previous) = previous {
             if let Some(recorded) = reader.snapshot_event_keys(previous)? {
                 new_ids.extend(recorded);
             } else {
-                unrecorded_ids = self.read_ids(reader, 0, previous.version)?;
-                unrecorded_ids.extend(reader.snapshot_key(previous)?.flatten());
+                possible_ids = self.read_ids(reader, 0, previous.version)?;
+                possible_ids.extend(reader.snapshot_key(previous)?.flatten());
             }
         }
+        // Only a later snapshot can still know the keys of removed events after the previous one.
+        if let Some(first_readable) = removed_below(reader, &self.stream_id)?
+            && first_new < first_readable
+            && let Some(later) = saved.entries().iter().find(|it| it.version + 1 >= first_readable)
+        {
+            possible_ids.extend(reader.snapshot_event_keys(later)?.unwrap_or_default());
+            possible_ids.extend(reader.snapshot_key(later)?.flatten());
+        }
         let mut keys = EventKeys::default();
-        for id in new_ids.union(&unrecorded_ids) {
+        for id in new_ids.union(&possible_ids) {
             match reader.key_with_id(*id)? {
                 Some(key) if !key.is_erased() => keys.live.push(key.id),
                 Some(key) if new_ids.contains(id) => keys.newly_erased = Some(key.name),

@@ -71,6 +71,14 @@ async fn erasure_of_earlier_key_ends_snapshot() {
     reckon(&store.nodes[0], &["scavenge", "order", "--before", "1"]);
     assert_eq!(save(&client, "order", 1, "").await, None);
 
+    // The same for a snapshot below the existing one.
+    for key in ["guest", "shop", "shop"] {
+        append_with_key(&client, "bill", key).await;
+    }
+    assert_eq!(save(&client, "bill", 2, "").await, None);
+    reckon(&store.nodes[0], &["scavenge", "bill", "--before", "1"]);
+    reckon(&store.nodes[0], &["snapshot", "create", "bill", "--version", "1", "--data", "1"]);
+
     // The event with the erased key follows this snapshot.
     append_with_key(&client, "list", "shop").await;
     append_with_key(&client, "list", "guest").await;
@@ -83,7 +91,8 @@ async fn erasure_of_earlier_key_ends_snapshot() {
     for (stream, expected) in [("cart", false), ("order", false), ("list", true)] {
         assert_eq!(is_loadable(&follower, stream).await, expected, "{stream}");
     }
-    assert!(reckon(&store.nodes[0], &["snapshot", "list", "cart"]).contains("erased"));
+    let listed = reckon(&store.nodes[0], &["snapshot", "list", "bill"]);
+    assert_eq!(listed.matches("erased").count(), 2, "{listed}");
 
     // The files still have its data under a live key.
     client.encrypt(prefix_rule("cart", "guest")).await.unwrap();
