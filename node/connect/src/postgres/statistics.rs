@@ -25,8 +25,8 @@ const TABLES: &str = "
     SELECT t.oid, {schema}.reckon_name(t.oid) FROM pg_class t
     WHERE relkind IN ('r', 'p') AND relname NOT IN ('checkpoint', 'erased_keys')
       AND (relnamespace = to_regnamespace('{next}') OR {is_filled})
-      OR t.oid IN (SELECT id FROM {schema}.reckon_copies()
-                   WHERE NOT is_view OR NOT is_outdated AND {schema}.reckon_may_analyze(id))
+      OR relispopulated AND t.oid IN (SELECT id FROM {schema}.reckon_copies()
+                                      WHERE NOT is_view OR NOT is_outdated AND {schema}.reckon_may_analyze(id))
     ORDER BY relkind";
 
 /// The tables that a retry can skip while the state of the erasures stays the same.

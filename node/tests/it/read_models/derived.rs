@@ -51,6 +51,8 @@ async fn copies_elsewhere_are_analyzed_or_named() {
         assert!(fixture.read_log("all").await.contains("may still be in public.copied"));
         database.query(&format!("GRANT {right} ON copied TO PUBLIC")).await;
         assert!(fixture.read_log("all").await.contains("may still be in public.copied"));
+        database.query("VACUUM FULL copied").await;
+        assert!(fixture.read_log("all").await.contains("may still be in public.copied"));
         database.query(&format!("REFRESH MATERIALIZED VIEW {manner} copied")).await;
         assert!(!fixture.read_log("all").await.contains("ViewOutdated"));
         assert_eq!(database.query(SAMPLED).await, "");
@@ -95,6 +97,33 @@ async fn refresh_counts_only_after_that_of_its_sources() {
     fixture.reckon("stream delete user-1 --yes");
     assert_eq!(refresh("a").await, "b, c, d");
     assert_eq!(refresh("b c d").await, "");
+}
+
+#[tokio::test]
+async fn views_behind_functions_and_first_fills_are_named() {
+    let Some(fixture) = start_filled().await else { return };
+    let database = &fixture.database;
+    database
+        .query(&format!(
+            "CREATE FUNCTION parsed() RETURNS text RETURN (SELECT min(name) FROM names);
+             CREATE FUNCTION quoted() RETURNS text LANGUAGE sql AS 'SELECT public.parsed()';
+             CREATE SCHEMA other; CREATE TABLE other.names (name text);
+             CREATE FUNCTION unrelated() RETURNS text LANGUAGE sql AS 'SELECT min(name) FROM other.names';
+             CREATE TABLE model.proceed (); CREATE FUNCTION wait() RETURNS int LANGUAGE plpgsql AS $$ BEGIN {WAIT}; RETURN 1; END $$;
+             CREATE MATERIALIZED VIEW a AS SELECT quoted(); CREATE MATERIALIZED VIEW b AS SELECT unrelated();
+             CREATE MATERIALIZED VIEW c AS SELECT *, wait() FROM names WITH NO DATA;
+             CREATE MATERIALIZED VIEW d AS TABLE names WITH NO DATA"
+        ))
+        .await;
+    let erasing = async {
+        database.wait_for(SLEEPING, "1").await;
+        fixture.reckon("erase --stream user-1 --yes");
+        fixture.catch_up("all").await.unwrap();
+        database.query(PROCEED).await;
+    };
+    tokio::join!(database.query("REFRESH MATERIALIZED VIEW c"), erasing);
+    let log = fixture.read_log("all").await;
+    assert!(log.contains("may still be in public.a, public.c;"), "{log}");
 }
 
 #[tokio::test]

@@ -101,12 +101,13 @@ CREATE FUNCTION {schema}.reckon_may_analyze(relation oid) RETURNS boolean STABLE
 $$;
 
 -- The first value changes with each `REFRESH` of a materialized view, and with each `ANALYZE` of a table. Null: it has had none.
--- A `GRANT` changes it too, so a view has two more: one changes if a `REFRESH` removes data, and one with its rights.
+-- `GRANT` and `VACUUM FULL` change it too, so a view has two more: one changes if a `REFRESH` removes data, and one with
+-- these commands. Only a `REFRESH` replaces the TOAST table; `VACUUM FULL` and `CLUSTER` replace its contents.
 CREATE FUNCTION {schema}.reckon_versions(relation oid) RETURNS text[] STABLE LANGUAGE sql AS $$
     SELECT CASE WHEN relkind = 'm' THEN CASE WHEN relispopulated THEN ARRAY[
                     xmin::text,
-                    concat('rows ', relfilenode, ' ', pg_stat_get_tuples_deleted(oid)),
-                    concat('rights ', relowner, ' ', relacl)] END
+                    concat('rows ', coalesce(nullif(reltoastrelid, 0), relfilenode), ' ', pg_stat_get_tuples_deleted(oid)),
+                    concat_ws(' ', 'other', relfilenode, relowner, relacl, reloptions)] END
                 WHEN reltuples >= 0 THEN ARRAY[concat(extract(epoch FROM
                     greatest(pg_stat_get_last_analyze_time(oid), pg_stat_get_last_autoanalyze_time(oid))))] END
     FROM pg_class WHERE oid = relation
@@ -122,13 +123,28 @@ CREATE FUNCTION {schema}.reckon_named(name text) RETURNS oid STABLE LANGUAGE sql
     WHERE relname = (parse_ident(name))[2]::name AND relnamespace = to_regnamespace(quote_ident((parse_ident(name))[1]))
 $$;
 
--- These relations, and the views that read them directly or through other views.
+-- These relations, and the views and functions that read them, also through others.
+-- A function with a quoted body has no recorded dependencies, so its text must show them.
 CREATE FUNCTION {schema}.reckon_used_by(relations oid[]) RETURNS SETOF oid STABLE LANGUAGE sql ROWS 10 AS $$
-    WITH RECURSIVE reached (id) AS (
+    WITH RECURSIVE functions AS MATERIALIZED (
+        -- Lower ids belong to built-in objects.
+        SELECT oid, prosrc FROM pg_proc WHERE oid >= 16384 AND prorettype <> 'trigger'::regtype AND NOT proname ^@ 'reckon_'
+    ), reached (id) AS (
         SELECT unnest(relations)
         UNION
-        SELECT ev_class FROM reached JOIN pg_depend ON refclassid = 'pg_class'::regclass AND refobjid = id
-        JOIN pg_rewrite w ON classid = 'pg_rewrite'::regclass AND w.oid = objid WHERE ev_type = '1')
+        SELECT reader FROM reached, LATERAL (
+            SELECT coalesce(ev_class, objid) FROM pg_depend
+            LEFT JOIN pg_rewrite w ON classid = 'pg_rewrite'::regclass AND w.oid = objid
+            WHERE refclassid IN ('pg_class'::regclass, 'pg_proc'::regclass) AND refobjid = id
+              AND (ev_type = '1' OR classid = 'pg_proc'::regclass)
+            UNION ALL
+            SELECT functions.oid FROM functions, (
+                SELECT relname, relnamespace FROM pg_class WHERE oid = id
+                UNION ALL SELECT proname, pronamespace FROM pg_proc WHERE oid = id) AS object (name, namespace)
+            JOIN pg_namespace n ON n.oid = namespace
+            WHERE strpos(lower(prosrc), lower(name)) > 0
+              AND regexp_split_to_array(lower(replace(prosrc, '"', '')), '[^\w.]+') && ARRAY[lower(name::text), lower(nspname || '.' || name)]
+        ) AS readers (reader))
     TABLE reached
 $$;
 
@@ -142,28 +158,30 @@ BEGIN
         RETURN;
     END IF;
     RETURN QUERY WITH views AS (
-        SELECT c.oid AS id, {schema}.reckon_name(c.oid) AS name, relispopulated, versions, is_erased,
-            {schema}.reckon_versions(c.oid) || c.xmax::text AS current_versions,
-            {schema}.reckon_is_unrefreshed({schema}.reckon_versions(c.oid), versions) AS is_unrefreshed,
-            ARRAY[-age(c.xmin), c.cmin::text::bigint] AS refreshed_at, c.xmax AS refresher
+        SELECT c.oid AS id, {schema}.reckon_name(c.oid) AS name, versions, is_erased, current_versions,
+            {schema}.reckon_is_unrefreshed(current_versions, versions) OR NOT relispopulated AND c.xmax::text = ANY(versions)
+                AS is_unrefreshed,
+            ARRAY[-age(c.xmin), c.cmin::text::bigint] AS refreshed_at, c.xmax::text AS refresher,
+            relispopulated OR c.xmax <> 0 AS has_rows
         FROM (SELECT DISTINCT reader FROM {schema}.reckon_changed, {schema}.reckon_used_by(ARRAY[{schema}.reckon_named(name)]) AS reader
               WHERE versions <> '{}') AS readers
         JOIN pg_class c ON c.oid = reader AND relkind = 'm'
+        CROSS JOIN {schema}.reckon_versions(c.oid) AS current_versions
         LEFT JOIN {schema}.reckon_changed k ON k.name = {schema}.reckon_name(c.oid)
     ), stale AS (
-        SELECT copy AS id, bool_or(source.is_erased) AS is_erased,
+        SELECT copy.id, bool_or(source.is_erased) AS is_erased,
             -- A refresh that runs before the commit of that of its source still reads the old rows.
-            bool_or(source.is_unrefreshed AND copy = reader.id AND reader.refresher <> source.refresher) AS is_too_early
+            bool_or(source.is_unrefreshed AND copy.refresher <> source.refresher) AS is_too_early
         FROM views source, {schema}.reckon_used_by(ARRAY[source.id]) AS reader_id
-        JOIN views reader ON reader.id = reader_id, {schema}.reckon_used_by(ARRAY[reader.id]) AS copy
-        WHERE source.versions <> '{}' AND (source.is_unrefreshed OR reader.refreshed_at < source.refreshed_at)
-        GROUP BY copy)
-    SELECT name, CASE WHEN stale.id IS NOT NULL AND relispopulated THEN current_versions ELSE '{}' END,
-        coalesce(stale.is_erased, views.is_erased)
+        JOIN views reader ON reader.id = reader_id, {schema}.reckon_used_by(ARRAY[reader.id]) AS copy_id
+        JOIN views copy ON copy.id = copy_id AND copy.has_rows
+        WHERE source.versions <> '{}' AND (source.is_unrefreshed AND source.has_rows OR reader.refreshed_at < source.refreshed_at)
+        GROUP BY copy.id)
+    SELECT name, CASE WHEN stale.id IS NULL THEN '{}' ELSE current_versions || refresher END, coalesce(stale.is_erased, views.is_erased)
     FROM views LEFT JOIN stale USING (id)
-    WHERE CASE WHEN stale.id IS NOT NULL AND relispopulated
-               THEN NOT is_unrefreshed OR stale.is_erased <> views.is_erased OR is_too_early AND refresher::text <> ALL(versions)
-               ELSE versions <> '{}' END;
+    WHERE CASE WHEN stale.id IS NULL THEN versions <> '{}'
+               ELSE versions IS NULL OR NOT versions @> current_versions OR stale.is_erased <> views.is_erased
+                 OR is_too_early AND refresher <> ALL(versions) END;
 END $$;
 
 -- Without this record, a later refresh of a view would outdate the views that read it again.
