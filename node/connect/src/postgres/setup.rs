@@ -16,6 +16,7 @@ use crate::problem::{Cause, Problem};
 const STATE_AND_FUNCTIONS: &str = concat!(
     include_str!("sql/state.sql"),
     include_str!("sql/setup.sql"),
+    include_str!("sql/triggers.sql"),
     include_str!("sql/derived.sql"),
     include_str!("sql/removal.sql"),
     include_str!("sql/wait.sql")
