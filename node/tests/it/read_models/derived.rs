@@ -116,14 +116,17 @@ async fn views_behind_functions_and_first_fills_are_named() {
         ))
         .await;
     let erasing = async {
-        database.wait_for(SLEEPING, "1").await;
+        database.wait_for(SLEEPING, "2").await;
         fixture.reckon("erase --stream user-1 --yes");
         fixture.catch_up("all").await.unwrap();
         database.query(PROCEED).await;
     };
-    tokio::join!(database.query("REFRESH MATERIALIZED VIEW c"), erasing);
+    let creating = database.query("CREATE MATERIALIZED VIEW e AS SELECT *, wait() FROM names");
+    tokio::join!(database.query("REFRESH MATERIALIZED VIEW c"), creating, erasing);
     let log = fixture.read_log("all").await;
-    assert!(log.contains("may still be in public.a, public.c;"), "{log}");
+    assert!(log.contains("may still be in public.a, public.c, public.e;"), "{log}");
+    database.query("REFRESH MATERIALIZED VIEW e").await;
+    assert!(fixture.read_log("all").await.contains("may still be in public.a, public.c;"));
 }
 
 #[tokio::test]

@@ -32,6 +32,11 @@ CREATE FUNCTION {schema}.reckon_named(name text) RETURNS oid STABLE LANGUAGE sql
     WHERE relname = (parse_ident(name))[2]::name AND relnamespace = to_regnamespace(quote_ident((parse_ident(name))[1]))
 $$;
 
+-- Stands in `reckon_changed` for the name of a relation that another transaction is still creating.
+CREATE FUNCTION {schema}.reckon_name_new(relation oid) RETURNS text IMMUTABLE LANGUAGE sql AS $$
+    SELECT 'reckon_new."' || relation || '"'
+$$;
+
 -- These relations, and the views and functions that read them, also through others.
 -- A function with a quoted body has no recorded dependencies, so its text must show them.
 CREATE FUNCTION {schema}.reckon_used_by(relations oid[]) RETURNS SETOF oid STABLE LANGUAGE sql ROWS 10 AS $$
@@ -68,15 +73,18 @@ BEGIN
     END IF;
     RETURN QUERY WITH views AS (
         SELECT c.oid AS id, {schema}.reckon_name(c.oid) AS name, versions, is_erased, current_versions,
-            {schema}.reckon_is_unrefreshed(current_versions, versions) OR NOT relispopulated AND c.xmax::text = ANY(versions)
-                AS is_unrefreshed,
+            {schema}.reckon_is_unrefreshed(current_versions, versions) OR versions = '{created}'
+                OR NOT relispopulated AND c.xmax::text = ANY(versions) AS is_unrefreshed,
             ARRAY[-age(c.xmin), c.cmin::text::bigint] AS refreshed_at, c.xmax::text AS refresher,
             relispopulated OR c.xmax <> 0 AS has_rows
-        FROM (SELECT DISTINCT reader FROM {schema}.reckon_changed, {schema}.reckon_used_by(ARRAY[{schema}.reckon_named(name)]) AS reader
+        FROM (SELECT DISTINCT reader FROM {schema}.reckon_changed, {schema}.reckon_used_by(ARRAY[
+                  CASE versions WHEN '{created}' THEN (parse_ident(name))[2]::oid ELSE {schema}.reckon_named(name) END]) AS reader
               WHERE versions <> '{}') AS readers
         JOIN pg_class c ON c.oid = reader AND relkind = 'm'
         CROSS JOIN {schema}.reckon_versions(c.oid) AS current_versions
-        LEFT JOIN {schema}.reckon_changed k ON k.name = {schema}.reckon_name(c.oid)
+        LEFT JOIN LATERAL (
+            SELECT * FROM {schema}.reckon_changed WHERE name IN ({schema}.reckon_name_new(c.oid), {schema}.reckon_name(c.oid))
+            ORDER BY versions <> '{created}' LIMIT 1) AS known ON true
     ), stale AS (
         SELECT copy.id, bool_or(source.is_erased) AS is_erased,
             -- A refresh that runs before the commit of that of its source still reads the old rows.
@@ -95,9 +103,15 @@ END $$;
 
 -- Without this record, a later refresh of a view would outdate the views that read it again.
 CREATE FUNCTION {schema}.reckon_note_refreshes() RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+    -- Their creation has ended, so the next statement sees those that exist.
+    created text[] := ARRAY(
+        SELECT name FROM {schema}.reckon_changed WHERE versions = '{created}' AND NOT EXISTS (
+            SELECT FROM pg_locks WHERE name = {schema}.reckon_name_new(relation) AND NOT EXISTS (SELECT FROM pg_class WHERE oid = relation)));
 BEGIN
     INSERT INTO {schema}.reckon_changed SELECT * FROM {schema}.reckon_versions_to_note()
     ON CONFLICT (name) DO UPDATE SET versions = excluded.versions, is_erased = excluded.is_erased;
+    DELETE FROM {schema}.reckon_changed WHERE name = ANY(created);
 END $$;
 
 -- The relations of `reckon_changed`. `ANALYZE` keeps the old values of an empty materialized view, which can get no placeholder.
@@ -134,6 +148,12 @@ BEGIN
         RETURN;
     END IF;
     PERFORM {schema}.reckon_note_refreshes();
+    -- A view that is being created has read the old rows, but only its lock shows it yet.
+    WITH locks AS (SELECT * FROM pg_locks WHERE database = (SELECT oid FROM pg_database WHERE datname = current_database()))
+    INSERT INTO {schema}.reckon_changed SELECT DISTINCT {schema}.reckon_name_new(relation), '{created}'::text[], is_erasure FROM locks
+    WHERE locktype = 'relation' AND mode = 'AccessExclusiveLock' AND NOT EXISTS (SELECT FROM pg_class WHERE oid = relation)
+      AND pid IN (SELECT pid FROM locks WHERE relation = ANY(tables.written) AND pid <> pg_backend_pid())
+    ON CONFLICT DO NOTHING;
     WITH reached (id) AS (
         SELECT {schema}.reckon_used_by(ARRAY(
             SELECT unnest(id || ARRAY(SELECT relid::oid FROM pg_partition_ancestors(id))) FROM unnest(tables.written) AS id))
