@@ -39,6 +39,7 @@ use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
 use crate::bugs::Bug;
+use crate::ended_terms::find_late_report;
 use crate::log_disk::VolumeDisk;
 use crate::losses::Losses;
 use crate::network::{CLIENT_PORT, PEER_PORT, SimulatedDial, listen};
@@ -431,6 +432,7 @@ impl Machines {
             biased;
             served = serving => served,
             fatal = shutdown::must_stop(&node) => Err(fatal),
+            late = find_late_report(&node) => Err(late),
             () = stop.cancelled() => {
                 shutdown::drain(&node, Instant::now() + DRAIN, std::future::ready(())).await;
                 Ok(())

@@ -32,6 +32,7 @@ mod checks;
 mod client;
 mod data;
 mod delivery;
+mod ended_terms;
 mod faults;
 mod histories;
 mod history;

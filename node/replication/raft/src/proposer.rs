@@ -62,9 +62,19 @@ pub enum ProposeError {
 struct Proposal {
     commands: Vec<Bytes>,
     bytes: usize,
+    /// The only term in which the commands may be appended.
+    term: Option<u64>,
     /// Released when the proposal is answered or dropped.
     reservation: Reservation,
     answer: oneshot::Sender<Result<Vec<Outcome>, ProposeError>>,
+}
+
+/// On which condition the commands of a proposal are appended.
+enum Admission {
+    /// Appends, with their reservation of memory and disk.
+    Append(Admitted),
+    AnyTerm,
+    InTerm(u64),
 }
 
 /// The resources that a proposal reserves while it is queued or in flight.
@@ -120,26 +130,37 @@ impl Proposer {
         let bytes = commands.iter().map(|command| command.len() as u64).sum();
         self.intake.wait_for_turn(bytes, || self.voters()).await?;
         let admitted = self.intake.admit(bytes, || self.voters())?;
-        self.queue(commands, Some(admitted)).await
+        self.queue(commands, Admission::Append(admitted)).await
     }
 
     /// Like [`Proposer::propose`], for commands that free space or need none: removals and consumers' progress. They
     /// are accepted while appends are refused, until the space that appends leave is used up.
     pub async fn propose_removal(&self, command: Bytes) -> Result<Outcome, ProposeError> {
         self.intake.admit_removal(|| self.voters())?;
-        single_outcome(self.queue(vec![command], None).await)
+        single_outcome(self.queue(vec![command], Admission::AnyTerm).await)
+    }
+
+    /// Like [`Proposer::propose_removal`], for a command that is valid only in one term. A queued command can outlast
+    /// its term, and the same node can lead the next one.
+    pub async fn propose_in_term(
+        &self,
+        command: Bytes,
+        term: u64,
+    ) -> Result<Outcome, ProposeError> {
+        self.intake.admit_removal(|| self.voters())?;
+        single_outcome(self.queue(vec![command], Admission::InTerm(term)).await)
     }
 
     /// Like [`Proposer::propose`], but regardless of free space: for seals, which free it, and for the few commands
     /// that form a store.
     pub async fn propose_regardless(&self, command: Bytes) -> Result<Outcome, ProposeError> {
         check_level(std::slice::from_ref(&command), || self.intake.level())?;
-        single_outcome(self.send(&self.urgent, vec![command], None).await)
+        single_outcome(self.send(&self.urgent, vec![command], Admission::AnyTerm).await)
     }
 
     /// Proposes to raise the feature level. The caller has checked that every member supports the command.
     pub async fn propose_level(&self, command: Bytes) -> Result<Outcome, ProposeError> {
-        single_outcome(self.send(&self.urgent, vec![command], None).await)
+        single_outcome(self.send(&self.urgent, vec![command], Admission::AnyTerm).await)
     }
 
     /// Why this node refuses every append at the moment; `None`: it does not.
@@ -160,28 +181,33 @@ impl Proposer {
     async fn queue(
         &self,
         commands: Vec<Bytes>,
-        admitted: Option<Admitted>,
+        admission: Admission,
     ) -> Result<Vec<Outcome>, ProposeError> {
         check_level(&commands, || self.intake.level())?;
-        self.send(&self.queue, commands, admitted).await
+        self.send(&self.queue, commands, admission).await
     }
 
     async fn send(
         &self,
         queue: &mpsc::Sender<Proposal>,
         commands: Vec<Bytes>,
-        admitted: Option<Admitted>,
+        admission: Admission,
     ) -> Result<Vec<Outcome>, ProposeError> {
         let bytes = commands.iter().map(Bytes::len).sum();
         let share = u32::try_from(bytes).unwrap_or(u32::MAX);
         let queued = Arc::clone(&self.queue_space)
             .try_acquire_many_owned(share)
             .map_err(|_full| ProposeError::TooManyRequests)?;
+        let (admitted, term) = match admission {
+            Admission::Append(admitted) => (Some(admitted), None),
+            Admission::AnyTerm => (None, None),
+            Admission::InTerm(term) => (None, Some(term)),
+        };
         let may_wait =
             admitted.is_some() && commands.len() == 1 && bytes <= limits::SMALL_APPEND_BYTES_MAX;
         let reservation = Reservation { _queued: queued, _admitted: admitted };
         let (answer, decided) = oneshot::channel();
-        let proposal = Proposal { commands, bytes, reservation, answer };
+        let proposal = Proposal { commands, bytes, term, reservation, answer };
         if may_wait {
             self.gathering.add();
         } else {
@@ -248,14 +274,14 @@ async fn run(
             group.add(next);
         }
 
-        let Group { commands, answers, reservations, .. } = group;
+        let Group { commands, term, answers, reservations, .. } = group;
         let bytes = encode_group(clock(), &commands);
         prefetcher.offer(&bytes);
         // The first attempt is made here, in order. Only a group that an election delays is retried in its own task.
-        let attempt = submit(&raft, bytes.clone()).await;
+        let attempt = submit(&raft, bytes.clone(), term).await;
         let raft = raft.clone();
         task::spawn(async move {
-            let decided = submit_until_decided(&raft, bytes, attempt).await;
+            let decided = submit_until_decided(&raft, bytes, term, attempt).await;
             drop((permit, reservations));
             answer_all(answers, decided);
         });
@@ -295,6 +321,8 @@ impl Proposals {
 struct Group {
     commands: Vec<Bytes>,
     bytes: usize,
+    /// The only term in which the group may be appended. In another one, its callers try again.
+    term: Option<u64>,
     /// The number of commands and the answer channel of each proposal, in the order of the commands.
     answers: Vec<(usize, Answer)>,
     reservations: Vec<Reservation>,
@@ -312,10 +340,12 @@ impl Group {
     fn can_add(&self, next: &Proposal, options: &Options) -> bool {
         self.bytes + next.bytes <= options.group_bytes_max
             && self.commands.len() + next.commands.len() <= options.group_commands_max
+            && self.term.zip(next.term).is_none_or(|(own, other)| own == other)
     }
 
     fn add(&mut self, proposal: Proposal) {
-        let Proposal { commands, bytes, reservation, answer } = proposal;
+        let Proposal { commands, bytes, term, reservation, answer } = proposal;
+        self.term = self.term.or(term);
         self.bytes += bytes;
         self.answers.push((commands.len(), answer));
         self.reservations.push(reservation);
@@ -329,9 +359,12 @@ impl Group {
 
 type Submitted = Result<OneshotReceiverOf<TypeConfig, ClientWriteResult<TypeConfig>>, ProposeError>;
 
-/// Passes a group to Raft, for the term in which this node is the leader.
-async fn submit(raft: &RaftCore, bytes: Bytes) -> Submitted {
+/// Passes a group to Raft, for the term in which this node is the leader. That must be `term`, if it is given.
+async fn submit(raft: &RaftCore, bytes: Bytes, term: Option<u64>) -> Submitted {
     let Ok(leader) = raft.as_leader() else { return Err(ProposeError::NotLeader) };
+    if term.is_some_and(|term| term != leader.term()) {
+        return Err(ProposeError::NotLeader);
+    }
     let (responder, complete) = ProgressResponder::complete_only();
     raft.write(types::Group(bytes))
         .with_leader(leader.to_committed_leader_id())
@@ -346,6 +379,7 @@ async fn submit(raft: &RaftCore, bytes: Bytes) -> Submitted {
 async fn submit_until_decided(
     raft: &RaftCore,
     bytes: Bytes,
+    term: Option<u64>,
     first: Submitted,
 ) -> Result<Vec<Outcome>, ProposeError> {
     let hold_until = Instant::now() + limits::PROPOSAL_HOLD;
@@ -372,7 +406,7 @@ async fn submit_until_decided(
                     });
                 }
                 tokio::time::sleep(HOLD_POLL).await;
-                attempt = submit(raft, bytes.clone()).await;
+                attempt = submit(raft, bytes.clone(), term).await;
             }
             Ok(Err(_discarded_or_refused)) => return Err(ProposeError::Unknown),
         }
