@@ -54,7 +54,7 @@ pub fn connect(
     purpose: Purpose,
 ) -> Result<Arc<dyn ObjectStore>, BackupError> {
     reckon_api::connect::tls::install_provider();
-    let variables: Vec<_> = std::env::vars_os().collect();
+    let variables = environment::of_location(url.as_str(), std::env::vars_os().collect());
     let check = |prefix| {
         let what = "the environment of the node is invalid".to_owned();
         addresses::check(&variables, prefix).map_err(|why| BackupError::Repository { what, why })
