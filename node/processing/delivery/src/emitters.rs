@@ -79,6 +79,15 @@ impl Emitters {
     /// written newer progress.
     pub async fn get(&self, name: &str, term: u64) -> Result<EmitterHandle, NoEmitter> {
         let mut leading = self.0.leading.lock().await;
+        // A new emitter must start from the last report of its predecessor, or it would undo that progress.
+        let is_ending = |handle: &&EmitterHandle| handle.has_ended() && handle.is_writing();
+        let predecessor = loop {
+            let found = leading.active.get(name).filter(|_| leading.term == term);
+            let Some(ending) = found.filter(is_ending).cloned() else { break found.cloned() };
+            drop(leading);
+            ending.wait_for_writes().await;
+            leading = self.0.leading.lock().await;
+        };
         if self.term() != Some(term) {
             return Err(NoEmitter::LeaderChanged);
         }
@@ -86,8 +95,8 @@ impl Emitters {
             leading.stop.cancel();
             *leading = Leading { term, ..Leading::default() };
         }
-        if let Some(handle) = leading.active.get(name).filter(|handle| !handle.has_ended()) {
-            return Ok(handle.clone());
+        if let Some(handle) = predecessor.filter(|it| !it.has_ended() || it.is_writing()) {
+            return Ok(handle);
         }
         let member = &self.0.member;
         let state = member.reader().subscription(name);
@@ -105,7 +114,7 @@ impl Emitters {
         let started = Emitter::start(context, name, &state).await?;
         // Only before the map grows, so that a start does not check all other emitters.
         if leading.active.len() == leading.active.capacity() {
-            leading.active.retain(|_, handle| !handle.has_ended());
+            leading.active.retain(|_, handle| !handle.has_ended() || handle.is_writing());
         }
         leading.active.insert(name.to_owned(), started.clone());
         Ok(started)

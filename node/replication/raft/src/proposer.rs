@@ -16,7 +16,9 @@ use openraft::type_config::alias::OneshotReceiverOf;
 use reckon_base::environment::Clock;
 use reckon_base::gathering::Gathering;
 use reckon_base::{limits, task};
-use reckon_engine::engine::{FeatureLevel, Outcome, encode_group, level_needed};
+use reckon_engine::engine::{
+    Command, FeatureLevel, Outcome, SubscriptionCommand, encode_group, level_needed,
+};
 use reckon_log::types::{self, TypeConfig};
 use tokio::sync::{Mutex, MutexGuard, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
@@ -149,6 +151,14 @@ impl Proposer {
     ) -> Result<Outcome, ProposeError> {
         self.intake.admit_removal(|| self.voters())?;
         single_outcome(self.queue(vec![command], Admission::InTerm(term)).await)
+    }
+
+    /// Waits until the commands in flight are applied, also those of earlier leaders and of callers that have given
+    /// up. Returns the term in which this node leads.
+    pub async fn wait_for_earlier_commands(&self) -> Result<u64, ProposeError> {
+        let term = self.raft.as_leader().map_err(|_other| ProposeError::NotLeader)?.term();
+        let nothing = Command::Subscription(SubscriptionCommand::Advance { advances: Vec::new() });
+        self.propose_in_term(nothing.encode(), term).await.map(|_| term)
     }
 
     /// Like [`Proposer::propose`], but regardless of free space: for seals, which free it, and for the few commands
@@ -437,8 +447,6 @@ fn answer_all(answers: Vec<(usize, Answer)>, decided: Result<Vec<Outcome>, Propo
 
 #[cfg(test)]
 mod tests {
-    use reckon_engine::engine::Command;
-
     use super::*;
 
     type Outcomes = oneshot::Receiver<Result<Vec<Outcome>, ProposeError>>;

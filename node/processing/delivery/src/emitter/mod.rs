@@ -93,6 +93,8 @@ pub struct Emitter {
     acked: Vec<oneshot::Sender<Result<(), Interrupted>>>,
     orders: mpsc::Receiver<Order>,
     reporting: Reporting,
+    /// See [`EmitterHandle::is_writing`].
+    writes: watch::Sender<()>,
     started: Instant,
     idle: IdleTimeout,
     /// The counters as of the last update of the metrics.
@@ -135,6 +137,7 @@ impl Emitter {
             acked: Vec::new(),
             orders,
             reporting,
+            writes: handle.writes.clone(),
             started: Instant::now(),
             idle: IdleTimeout::default(),
             counted: Counters::default(),

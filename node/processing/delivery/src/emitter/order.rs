@@ -5,7 +5,7 @@ use std::sync::Arc;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_engine::engine::RecordedEvent;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{mpsc, oneshot, watch};
 
 use super::EmitterError;
 use crate::dispatch::{ConsumerId, Delivery, Demand};
@@ -122,7 +122,11 @@ pub struct Running {
 
 /// Handle to an emitter. Cheap to clone.
 #[derive(Debug, Clone)]
-pub struct EmitterHandle(pub(super) mpsc::Sender<Order>);
+pub struct EmitterHandle {
+    orders: mpsc::Sender<Order>,
+    /// The write of each report has a receiver of this channel.
+    pub(super) writes: watch::Sender<()>,
+}
 
 /// The emitter has stopped.
 #[derive(Debug, Clone, Copy)]
@@ -131,16 +135,44 @@ pub struct Ended;
 impl EmitterHandle {
     pub(super) fn new() -> (Self, mpsc::Receiver<Order>) {
         let (orders, receiver) = mpsc::channel(limits::CONSUMER_ORDERS_MAX);
-        (Self(orders), receiver)
+        (Self { orders, writes: watch::Sender::new(()) }, receiver)
     }
 
     /// Sends an order. Waits while the queue of the emitter is full.
     pub async fn tell(&self, order: Order) -> Result<(), Ended> {
-        self.0.send(order).await.map_err(|_gone| Ended)
+        self.orders.send(order).await.map_err(|_gone| Ended)
     }
 
     /// Whether the emitter has stopped.
     pub fn has_ended(&self) -> bool {
-        self.0.is_closed()
+        self.orders.is_closed()
+    }
+
+    /// Whether a report is being written. That can outlast the emitter.
+    pub fn is_writing(&self) -> bool {
+        !self.writes.is_closed()
+    }
+
+    /// Waits until no report is being written.
+    pub async fn wait_for_writes(&self) {
+        self.writes.closed().await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    #[test]
+    fn write_outlasts_its_emitter() {
+        let (handle, orders) = EmitterHandle::new();
+        let write = handle.writes.subscribe();
+        drop(orders);
+        assert!(handle.has_ended() && handle.is_writing());
+        assert_eq!(handle.wait_for_writes().now_or_never(), None);
+        drop(write);
+        assert_eq!(handle.wait_for_writes().now_or_never(), Some(()));
     }
 }

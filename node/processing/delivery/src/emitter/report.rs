@@ -152,9 +152,11 @@ impl Emitter {
         };
         let (answer, written) = oneshot::channel();
         let recorder = self.context.recorder.clone();
+        let write = self.writes.subscribe();
         task::spawn(async move {
             // The emitter may have stopped.
             let _ = answer.send(recorder.write(advance).await);
+            drop(write);
         });
         self.reporting.in_progress = Some(InProgress { reported, written });
         self.reporting.begun_at = Some(now);

@@ -277,7 +277,11 @@ impl Scavenger {
         let needs_snapshots = cuts.iter().any(|cut| cut.needs_snapshot);
         let turn = needs_snapshots.then(|| self.member.snapshot_checks().write());
         let _turn = OptionFuture::from(turn).await;
+        let proposer = self.member.proposer();
+        let mut checked_term = None;
         if needs_snapshots {
+            // The lock keeps out only the later changes of this leader.
+            checked_term = Some(proposer.wait_for_earlier_commands().await?);
             let (reader, cuts) = (self.member.reader(), cuts.clone());
             if !self.member.offload().run(move || have_snapshots(&reader, &cuts)).await? {
                 return Ok(None);
@@ -285,7 +289,11 @@ impl Scavenger {
         }
         let subscription_changes = needs.map(|needs| needs.changes());
         let command = command(Scavenge { subscription_changes, cuts }).encode();
-        match self.member.proposer().propose_removal(command).await? {
+        let outcome = match checked_term {
+            Some(term) => proposer.propose_in_term(command, term).await?,
+            None => proposer.propose_removal(command).await?,
+        };
+        match outcome {
             Outcome::Scavenged(outcomes) => Ok(Some(page_of(chosen, outcomes))),
             Outcome::Archive(ArchiveOutcome::Superseded) => Err(ArchiveError::Superseded.into()),
             Outcome::Refused(Refusal::SubscriptionsChanged) => Ok(None),
