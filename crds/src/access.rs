@@ -6,6 +6,9 @@ use kube::KubeSchema;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
+/// The path at which the pods of a store mount `spec.serviceAccount.token`.
+pub const IDENTITY_FOLDER: &str = "/var/run/reckon/identity";
+
 /// A Secret with the credentials of an image registry.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
@@ -23,12 +26,31 @@ pub struct ServiceAccountMetadata {
     /// With them, backups sign in to a cloud without keys.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub annotations: BTreeMap<String, String>,
+
+    /// A token of the `ServiceAccount` for a cloud that has no webhook in this cluster. The nodes mount it as
+    /// `/var/run/reckon/identity/token`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub token: Option<IdentityToken>,
+}
+
+/// A token with which the nodes sign in to a cloud.
+#[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, PartialEq, Eq)]
+#[serde(rename_all = "camelCase")]
+pub struct IdentityToken {
+    /// The audience that the cloud expects.
+    #[schemars(length(min = 1, max = 1024))]
+    pub audience: String,
+
+    /// A `ConfigMap` whose keys become files beside the token, such as Google's credential configuration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub config_map: Option<String>,
 }
 
 impl ServiceAccountMetadata {
     /// Whether there is no metadata.
     pub fn is_empty(&self) -> bool {
-        self.annotations.is_empty()
+        self.annotations.is_empty() && self.token.is_none()
     }
 }
 

@@ -56,7 +56,7 @@ pub struct BackupSpec {
     pub keep: Option<Keep>,
 
     /// A Secret in the same namespace. Its keys become environment variables of the nodes, such as `AWS_ACCESS_KEY_ID`.
-    /// Absent: the nodes use the identity that their cloud gives them.
+    /// When it changes, the operator replaces the pods. Absent: the nodes use the identity that their cloud gives them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub credentials: Option<String>,
@@ -70,6 +70,12 @@ pub struct BackupSpec {
     /// If true, no scheduled backups are started. A continuous backup goes on.
     #[serde(default)]
     pub suspend: bool,
+
+    /// Makes a backup whenever this text changes, also with `suspend`. `status.backup.request` repeats it when that
+    /// backup is complete.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(length(min = 1, max = 253))]
+    pub request: Option<String>,
 
     /// Also uploads the changes between the backups, so that a disaster loses only seconds. Absent: it loses all
     /// changes since the last backup.
@@ -177,8 +183,8 @@ pub struct RestoreFrom {
     #[schemars(length(min = 1, max = 128))]
     pub backup_id: Option<String>,
 
-    /// A Secret in the same namespace. Its keys become environment variables of the nodes. If `backup.credentials` has
-    /// the same key, the value from there is used.
+    /// A Secret in the same namespace. Its keys become environment variables of the nodes. For this `url`, they replace
+    /// those of `backup.credentials`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 253))]
     pub credentials: Option<String>,
@@ -234,6 +240,9 @@ pub struct BackupStatus {
     /// The newest backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_success: Option<BackupMade>,
+    /// The value of `spec.backup.request` with which the newest backup began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request: Option<String>,
     /// The last failed attempt. Absent if a later backup succeeded.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub last_failure: Option<BackupFailure>,
@@ -305,6 +314,9 @@ pub struct BackupFailure {
     pub message: String,
     /// The number of failed attempts since the last success.
     pub attempts: i32,
+    /// The value of `spec.backup.request` with which the attempt began. Another one ends the backoff.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request: Option<String>,
 }
 
 /// A backup that is being made.
@@ -316,4 +328,7 @@ pub struct BackupRunning {
     /// When the backup was started.
     #[schemars(schema_with = "schema::time")]
     pub started_at: Time,
+    /// The value of `spec.backup.request` at that time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub request: Option<String>,
 }

@@ -21,6 +21,7 @@ use crate::schema;
 use crate::security::{AccessSpec, TlsSpec};
 use crate::standby::StandbySpec;
 use crate::status::EventStoreStatus;
+use crate::storage::Storage;
 
 /// The longest name of an `EventStore`. A `StatefulSet` labels its pods with its own name and a hash of 11 characters,
 /// and a label value has at most 63.
@@ -29,11 +30,15 @@ pub const NAME_LENGTH_MAX: usize = 52;
 /// The default of `spec.replicas`.
 pub const REPLICAS_DEFAULT: i32 = 3;
 
-/// The default of `spec.storage.autoGrow.thresholdPercent`.
-pub const THRESHOLD_PERCENT_DEFAULT: u8 = 80;
-
-/// The default of `spec.storage.autoGrow.step`.
-pub const GROWTH_STEP_DEFAULT: &str = "20%";
+/// A removed `restoreFrom` may return only as the revert of its removal. The status has another type, so each field that
+/// selects the point is compared.
+const RESTORE_RETURNS_UNCHANGED: &str = "!has(self.spec.restoreFrom) || has(oldSelf.spec.restoreFrom) || (\
+    has(oldSelf.status) && has(oldSelf.status.initialisation) && has(oldSelf.status.initialisation.restoreFrom) && \
+    [oldSelf.status.initialisation.restoreFrom].all(was, [self.spec.restoreFrom].all(now, now.url == was.url && \
+    (has(now.clusterID) ? has(was.clusterID) && now.clusterID == was.clusterID : !has(was.clusterID)) && \
+    (has(now.backupID) ? has(was.backupID) && now.backupID == was.backupID : !has(was.backupID)) && \
+    (has(now.position) ? has(was.position) && now.position == was.position : !has(was.position)) && \
+    (has(now.time) ? has(was.time) && now.time == was.time : !has(was.time)))))";
 
 /// The store that the operator creates and maintains.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -91,16 +96,30 @@ pub const GROWTH_STEP_DEFAULT: &str = "20%";
         priority = "1"
     ),
     printcolumn(name = "Age", type_ = "date", json_path = ".metadata.creationTimestamp"),
+    printcolumn(
+        name = "State",
+        type_ = "string",
+        json_path = ".status.conditions[?(@.type==\"Ready\")].reason",
+        description = "The reason of Ready, such as Standby, Hibernated or NoQuorum"
+    ),
+    printcolumn(
+        name = "Last Backup",
+        type_ = "date",
+        json_path = ".status.backup.lastSuccess.time",
+        description = "The age of the newest backup"
+    ),
     validation = Rule::new("size(self.metadata.name) <= 52")
         .message("metadata.name must have at most 52 characters: pods, Services and labels are named after it"),
     validation = Rule::new("self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')")
         .message("metadata.name must start with a letter and consist of lower-case letters, digits and '-': Services are named after it"),
     validation = Rule::new("!has(self.spec.readReplicas) || size(self.metadata.name) <= 47")
         .message("metadata.name must have at most 47 characters with spec.readReplicas: their StatefulSet is <name>-read"),
-    validation = Rule::new("quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size)) >= 0 || (has(oldSelf.status) && has(oldSelf.status.storage) && has(oldSelf.status.storage.acceptedSize) && quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storage.acceptedSize)) >= 0)")
-        .message("storage.size can grow but never shrink: Kubernetes cannot shrink volumes. A size that the claims have not got can be taken back to status.storage.acceptedSize"),
-    validation = Rule::new("has(self.spec.restoreFrom) == has(oldSelf.spec.restoreFrom) && (!has(self.spec.restoreFrom) || self.spec.restoreFrom == oldSelf.spec.restoreFrom)")
+    validation = Rule::new("!has(self.spec.restoreFrom) || !has(oldSelf.spec.restoreFrom) || self.spec.restoreFrom == oldSelf.spec.restoreFrom")
         .message("spec.restoreFrom is immutable: only a new store can be restored"),
+    validation = Rule::new("has(self.spec.restoreFrom) || !has(oldSelf.spec.restoreFrom) || (has(oldSelf.status) && has(oldSelf.status.clusterID))")
+        .message("spec.restoreFrom can be removed only when the store exists: delete this EventStore to give up its restore"),
+    validation = Rule::new(RESTORE_RETURNS_UNCHANGED)
+        .message("spec.restoreFrom cannot be added: only a new store can be restored"),
     validation = Rule::new("!has(self.spec.standby) || (has(self.spec.restoreFrom) && !has(self.spec.restoreFrom.position) && !has(self.spec.restoreFrom.time) && !has(self.spec.restoreFrom.backupID))")
         .message("spec.standby needs spec.restoreFrom without position, time and backupID: a standby follows the newest point"),
     validation = Rule::new("!has(self.spec.standby) || has(oldSelf.spec.standby)")
@@ -202,8 +221,8 @@ pub struct EventStoreSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub backup: Option<BackupSpec>,
 
-    /// The backup that a new store starts from; immutable. It has no effect once the store exists. Absent: the store
-    /// starts empty.
+    /// The backup that a new store starts from; immutable. Once the store exists, it has no effect and may be removed.
+    /// Absent: the store starts empty.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub restore_from: Option<RestoreFrom>,
 
@@ -285,86 +304,6 @@ fn replicas_default() -> i32 {
     REPLICAS_DEFAULT
 }
 
-/// The volumes of a store's nodes: one per node, created by a storage class.
-#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
-#[serde(rename_all = "camelCase")]
-#[cfg_attr(feature = "cel", x_kube(cel))]
-#[x_kube(
-    validation = Rule::new("quantity(self.size).isGreaterThan(quantity('0'))")
-        .message("storage.size must be greater than zero"),
-    validation = Rule::new("!has(self.autoGrow) || quantity(self.autoGrow.maxSize).compareTo(quantity(self.size)) >= 0")
-        .message("storage.autoGrow.maxSize must be at least storage.size"),
-    validation = Rule::new("has(self.storageClassName) == has(oldSelf.storageClassName) && (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)")
-        .message("storage.storageClassName is immutable: create a new store and copy the events")
-)]
-pub struct Storage {
-    /// The size of each node's volume. It can grow but not shrink. To grow, the storage class must allow volume
-    /// expansion.
-    #[schemars(schema_with = "schema::volume_size")]
-    pub size: Quantity,
-
-    /// The storage class of the volumes; immutable. Absent: the cluster's default class.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(min = 1, max = 253))]
-    pub storage_class_name: Option<String>,
-
-    /// What happens to volume claims that are no longer used, after the store is deleted or a node is removed.
-    /// `Retain`: the claim is kept, and a new store with the same name uses it again. `Delete`: the claim is deleted
-    /// after its pod.
-    #[serde(default)]
-    pub reclaim_policy: ReclaimPolicy,
-
-    /// Grows the volumes automatically when they fill up. The grown size is shown in `status.storage`; `size` here does
-    /// not change. Absent: the volumes keep the size in `size`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub auto_grow: Option<AutoGrow>,
-}
-
-/// Automatic growth of a store's volumes. When one volume exceeds the threshold, all volumes grow by one step. The next
-/// step follows at least 10 minutes after the last one is complete. Each growth in the last 24 hours doubles the next
-/// step.
-#[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
-#[serde(rename_all = "camelCase")]
-#[cfg_attr(feature = "cel", x_kube(cel))]
-#[x_kube(
-    validation = Rule::new("self.step.endsWith('%') || quantity(self.step).isGreaterThan(quantity('0'))")
-        .message("storage.autoGrow.step must be greater than zero: a percentage of the size such as 20%, or a quantity such as 10Gi")
-)]
-pub struct AutoGrow {
-    /// The used share of a volume's file system, in percent, above which all volumes grow.
-    #[serde(default = "threshold_percent_default")]
-    #[schemars(range(min = 50, max = 95), extend("format" = "int32"))]
-    pub threshold_percent: u8,
-
-    /// How much the volumes grow in one step: a percentage of their size from `1%` to `100%`, or a quantity such as
-    /// `10Gi`.
-    #[serde(default = "growth_step_default")]
-    #[schemars(schema_with = "schema::growth_step")]
-    pub step: String,
-
-    /// The largest size that volumes grow to automatically; at least `storage.size`.
-    #[schemars(schema_with = "schema::volume_size")]
-    pub max_size: Quantity,
-}
-
-fn threshold_percent_default() -> u8 {
-    THRESHOLD_PERCENT_DEFAULT
-}
-
-fn growth_step_default() -> String {
-    GROWTH_STEP_DEFAULT.to_owned()
-}
-
-/// What happens to a volume claim that is no longer used.
-#[derive(JsonSchema, Serialize, Deserialize, Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum ReclaimPolicy {
-    /// The claim is kept. A new store with the same name uses it again.
-    #[default]
-    Retain,
-    /// The claim is deleted after its pod.
-    Delete,
-}
-
 /// CPU and memory of a container.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
@@ -405,7 +344,7 @@ impl Resources {
     }
 }
 
-/// Additional labels and annotations for pods.
+/// Additional labels and annotations.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq, Eq)]
 #[serde(rename_all = "camelCase")]
 pub struct PodMetadata {
@@ -425,7 +364,7 @@ impl PodMetadata {
     }
 }
 
-/// On which Kubernetes nodes the pods of a store may run.
+/// On which Kubernetes nodes the pods of a store or a sink may run.
 #[derive(JsonSchema, Serialize, Deserialize, Clone, Debug, Default, PartialEq)]
 #[serde(rename_all = "camelCase")]
 pub struct Scheduling {
@@ -443,13 +382,13 @@ pub struct Scheduling {
     #[schemars(schema_with = "schema::affinity")]
     pub affinity: Option<Affinity>,
 
-    /// Whether two pods of the store may run on the same Kubernetes node. `Preferred`: only if there is no other node
+    /// Whether two of these pods may run on the same Kubernetes node. `Preferred`: only if there is no other node
     /// for them. `Required`: never; a pod without a node of its own stays pending.
     #[serde(default)]
     pub anti_affinity: AntiAffinity,
 
-    /// How the pods are spread over the cluster, as in a pod. A constraint without `labelSelector` applies to the pods
-    /// of the store. Absent: evenly over zones if possible. An empty list: no constraints.
+    /// How the pods are spread over the cluster, as in a pod. A constraint without `labelSelector` applies to these
+    /// pods. Absent: evenly over zones if possible. An empty list: no constraints.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::topology_spread_constraints")]
     pub topology_spread_constraints: Option<Vec<TopologySpreadConstraint>>,

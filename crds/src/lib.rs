@@ -18,9 +18,12 @@ mod schema;
 mod security;
 mod standby;
 mod status;
+mod storage;
 mod subscription;
 
-pub use access::{ImagePullSecret, ServiceAccountMetadata, TrustedCertificates};
+pub use access::{
+    IDENTITY_FOLDER, IdentityToken, ImagePullSecret, ServiceAccountMetadata, TrustedCertificates,
+};
 pub use archive::{ARCHIVES_FOLDER, ArchiveSpec};
 pub use backup::{
     BACKUPS_FOLDER, BackupFailure, BackupMade, BackupRunning, BackupSpec, BackupStatus,
@@ -32,9 +35,8 @@ pub use definitions::{
 };
 pub use duration::parse as parse_duration;
 pub use event_store::{
-    AntiAffinity, AutoGrow, EventStore, EventStoreSpec, GROWTH_STEP_DEFAULT, NAME_LENGTH_MAX,
-    NetworkAccess, PodMetadata, Protocols, REPLICAS_DEFAULT, ReclaimPolicy, Resources, Scheduling,
-    Services, Storage, THRESHOLD_PERCENT_DEFAULT, Updates,
+    AntiAffinity, EventStore, EventStoreSpec, NAME_LENGTH_MAX, NetworkAccess, PodMetadata,
+    Protocols, REPLICAS_DEFAULT, Resources, Scheduling, Services, Updates,
 };
 pub use monitoring::{MonitoringSpec, OtlpProtocol, OtlpSpec};
 pub use read_replicas::{ReadReplicas, ReadReplicasStatus};
@@ -51,6 +53,9 @@ pub use standby::{StandbySpec, StandbyStatus};
 pub use status::{
     Consistency, EventStoreStatus, InitialisationIntent, MemberRole, MemberStatus, Operation,
     OperationKind, StorageStatus, condition,
+};
+pub use storage::{
+    AutoGrow, GROWTH_STEP_DEFAULT, ReclaimPolicy, Storage, THRESHOLD_PERCENT_DEFAULT,
 };
 pub use subscription::{
     ConfigMapKeyRef, DeletionPolicy, EventPattern, EventPayload, HeaderFrom, Partition,

@@ -189,16 +189,22 @@ pub struct StorageStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::volume_size")]
     pub size: Option<Quantity>,
-    /// The last value of `spec.storage.size` that all claims have requested. A later one can be taken back to it.
+    /// The last value of `spec.storage.size` that all claims have requested. A smaller one begins a move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::volume_size")]
     pub accepted_size: Option<Quantity>,
+    /// The value of `spec.storage.storageClassName` after the last move; empty during one. Another class begins a move.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accepted_class: Option<String>,
+    /// During a move to other volumes: the claim of the additional voter. It is deleted afterwards.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub spare_claim: Option<String>,
     /// The current size of the smallest volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::volume_size")]
     pub capacity: Option<Quantity>,
-    /// The size that automatic growth has reached. It stays when automatic growth is turned off, because volumes cannot
-    /// shrink.
+    /// The size that automatic growth has reached. It stays when automatic growth is turned off, until
+    /// `spec.storage.size` is lowered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::volume_size")]
     pub grown_to: Option<Quantity>,
@@ -285,7 +291,7 @@ pub enum OperationKind {
     /// The members with the highest ordinals lose their vote and their pods are removed, until `target` voters are
     /// left.
     ScaleDown,
-    /// A member whose volume is lost is removed. Its pod joins as a new member with another id.
+    /// A member whose volume is lost or must change is removed. Its pod joins as a new member with another id.
     ReplaceMember,
     /// A pod is replaced by one with the newest template.
     RestartPod,

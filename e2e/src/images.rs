@@ -100,6 +100,17 @@ impl Release {
     pub fn node_image(&self, folder: &Path) -> Result<Built> {
         self.programs.image(folder, REGISTRY, "earlier-node", &NODE_PROGRAMS, &self.version)
     }
+
+    /// The same for its operator.
+    pub fn operator_image(&self, folder: &Path) -> Result<Built> {
+        self.programs.image(
+            folder,
+            REGISTRY,
+            "earlier-operator",
+            &["reckon-operator"],
+            &self.version,
+        )
+    }
 }
 
 /// How the programs are built.
@@ -264,7 +275,8 @@ impl Programs {
         let printed = run(&node, &["--version"]).context(EARLIER_VARIABLE)?;
         let version = printed.split_whitespace().last().unwrap_or_default().to_owned();
         let command_line = node.with_file_name("reckon");
-        let mut paths = HashMap::new();
+        let mut paths =
+            HashMap::from([("reckon-operator".to_owned(), node.with_file_name("reckon-operator"))]);
         for (name, path) in NODE_PROGRAMS.into_iter().zip([node, command_line]) {
             let printed = run(&path, &["--version"]).context(EARLIER_VARIABLE)?;
             let (found, expected) = (printed.trim(), format!("{name} {version}"));

@@ -17,6 +17,7 @@ mod ownership;
 pub mod reconcile;
 pub mod requests;
 pub mod run;
+mod start_problem;
 pub mod store;
 pub mod subscription;
 pub mod uninstall;

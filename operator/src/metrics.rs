@@ -1,6 +1,8 @@
 //! All metrics of the operator.
 
+use std::collections::BTreeMap;
 use std::marker::PhantomData;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use prometheus::core::{Collector, MetricVec, MetricVecBuilder};
@@ -20,7 +22,19 @@ pub struct Metrics {
     reconcile_seconds: Histogram,
     stores: Family<Condition, IntGaugeVec>,
     subscriptions: Family<Condition, IntGaugeVec>,
+    unreconciled_seconds: Family<Kind, IntGaugeVec>,
     leading: IntGauge,
+    /// By kind and namespace: each watched namespace has its own controllers.
+    summaries: Mutex<BTreeMap<(&'static str, Option<String>), Summary>>,
+}
+
+/// The state of the resources of one controller.
+#[derive(Debug, Default)]
+pub struct Summary {
+    /// The number of resources, by condition and status.
+    pub conditions: BTreeMap<(&'static str, &'static str), usize>,
+    /// The longest time for which a resource has waited for a complete reconcile.
+    pub unreconciled: Duration,
 }
 
 /// The labels of a family of metrics.
@@ -49,6 +63,7 @@ macro_rules! labels {
     };
 }
 
+labels!(Kind { kind });
 labels!(Result { kind, result });
 labels!(Reason { kind, reason });
 labels!(Step { kind, action, result });
@@ -149,6 +164,13 @@ impl Metrics {
                 "subscriptions",
                 "Number of Subscriptions, by condition and its status.",
             )?,
+            unreconciled_seconds: Family::register(
+                &registry,
+                IntGaugeVec::new,
+                "unreconciled_seconds",
+                "Longest time for which a resource could not be listed, observed or given a status, by kind.",
+            )?,
+            summaries: Mutex::default(),
             leading: add(&registry, IntGauge::with_opts(leading)?)?,
             registry,
         })
@@ -175,21 +197,36 @@ impl Metrics {
         self.backups.with(&BackupOutcome { outcome }).inc();
     }
 
-    /// Sets the number of stores with a condition in a status.
-    pub fn set_stores(&self, condition: &'static str, status: &'static str, stores: usize) {
-        let stores = i64::try_from(stores).unwrap_or(i64::MAX);
-        self.stores.with(&Condition { condition, status }).set(stores);
+    /// Replaces the share of one controller in the gauges of a kind.
+    pub fn set_summary(&self, kind: &'static str, namespace: Option<&str>, summary: Summary) {
+        let mut summaries = self.summaries.lock().unwrap_or_else(PoisonError::into_inner);
+        let conditions: Vec<_> = summary.conditions.keys().copied().collect();
+        summaries.insert((kind, namespace.map(str::to_owned)), summary);
+        let of_kind = || summaries.iter().filter(|((of, _), _)| *of == kind).map(|(_, it)| it);
+        let family =
+            if kind == crate::store::controller::KIND { &self.stores } else { &self.subscriptions };
+        for (condition, status) in conditions {
+            let count: usize =
+                of_kind().filter_map(|it| it.conditions.get(&(condition, status))).sum();
+            family
+                .with(&Condition { condition, status })
+                .set(i64::try_from(count).unwrap_or(i64::MAX));
+        }
+        let longest = of_kind().map(|it| it.unreconciled.as_secs()).max().unwrap_or(0);
+        self.unreconciled_seconds
+            .with(&Kind { kind })
+            .set(i64::try_from(longest).unwrap_or(i64::MAX));
     }
 
-    /// Sets the number of subscriptions with a condition in a status.
-    pub fn set_subscriptions(&self, condition: &'static str, status: &'static str, count: usize) {
-        let count = i64::try_from(count).unwrap_or(i64::MAX);
-        self.subscriptions.with(&Condition { condition, status }).set(count);
-    }
-
-    /// Sets whether this replica holds the lease.
+    /// Sets whether this replica holds the lease. Without it, the replica knows nothing about the resources.
     pub fn set_leading(&self, leading: bool) {
         self.leading.set(i64::from(leading));
+        if !leading {
+            self.summaries.lock().unwrap_or_else(PoisonError::into_inner).clear();
+            self.stores.metrics.reset();
+            self.subscriptions.metrics.reset();
+            self.unreconciled_seconds.metrics.reset();
+        }
     }
 
     /// All metrics in the text format of Prometheus, [`prometheus::TEXT_FORMAT`].
@@ -210,8 +247,13 @@ mod tests {
         metrics.reconciled("EventStore", Duration::from_millis(1), Some("Unreachable"));
         metrics.acted("EventStore", "initialize", true);
         metrics.backed_up("made");
-        metrics.set_stores("Ready", "True", 2);
-        metrics.set_subscriptions("Ready", "False", 1);
+        let summary = |status, seconds| Summary {
+            conditions: [(("Ready", status), 1)].into(),
+            unreconciled: Duration::from_secs(seconds),
+        };
+        metrics.set_summary("EventStore", Some("shop"), summary("True", 7));
+        metrics.set_summary("EventStore", Some("bank"), summary("True", 0));
+        metrics.set_summary("Subscription", None, summary("False", 0));
         metrics.set_leading(true);
         let text = metrics.text();
         for (kind, name, value) in [
@@ -234,6 +276,7 @@ mod tests {
             ("histogram", "reckon_operator_reconcile_seconds", "_bucket{le=\"0.005\"} 1"),
             ("gauge", "reckon_operator_stores", "{condition=\"Ready\",status=\"True\"} 2"),
             ("gauge", "reckon_operator_subscriptions", "{condition=\"Ready\",status=\"False\"} 1"),
+            ("gauge", "reckon_operator_unreconciled_seconds", "{kind=\"EventStore\"} 7"),
             ("gauge", "reckon_operator_leading", " 1"),
             ("gauge", "reckon_operator_build_info", "{version=\""),
             ("gauge", "process_resident_memory_bytes", " "),
@@ -250,5 +293,7 @@ mod tests {
                 );
             }
         }
+        metrics.set_leading(false);
+        assert!(!metrics.text().contains("reckon_operator_stores"));
     }
 }

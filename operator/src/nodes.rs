@@ -14,9 +14,9 @@ use std::time::Duration;
 use futures::TryFutureExt as _;
 use hyper_util::rt::TokioIo;
 use kube::Client;
-use reckon_api::v1;
 use reckon_api::v1::cluster_client::ClusterClient;
 use reckon_api::v1::health_client::HealthClient;
+use reckon_api::{Reason, v1};
 use reckon_crds::pods::PORT_CLIENT;
 use tokio::time::Instant;
 use tonic::transport::{Channel, Endpoint, Uri};
@@ -151,6 +151,16 @@ impl Nodes {
     ) -> Result<(), Status> {
         let mut client = v1::backups_client::BackupsClient::new(self.channel(address));
         with_timeout(CHANGE_TIMEOUT, |it| client.promote_standby(it), request).await.map(drop)
+    }
+
+    /// Succeeds if a node can read the location of the backups.
+    pub async fn probe_backups(&self, address: &Address, url: &str) -> Result<(), Status> {
+        let mut client = v1::backups_client::BackupsClient::new(self.channel(address));
+        let request = v1::ListBackupsRequest { url: url.to_owned(), ..Default::default() };
+        match with_timeout(MEMBERS_TIMEOUT, |it| client.list(it), request).await {
+            Err(status) if Reason::of(&status) != Some(Reason::BackupNotFound) => Err(status),
+            _ => Ok(()),
+        }
     }
 
     /// Whether the log of a member has an entry.

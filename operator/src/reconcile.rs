@@ -1,7 +1,7 @@
 //! The reconcile loop that both resources share: how many reconciles run at once, their metrics, and the backoff after
 //! failures.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::fmt::Display;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -17,7 +17,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tracing::{debug, info, warn};
 
-use crate::metrics::Metrics;
+use crate::metrics::{Metrics, Summary};
 use crate::requests;
 
 /// The maximum number of concurrent reconciles of one kind.
@@ -97,13 +97,15 @@ pub struct Reconciles {
     permits: Semaphore,
     /// The number of failures since the last success, by UID.
     failures: Mutex<HashMap<String, u32>>,
+    /// Since when a resource has waited for a reconcile that writes its status, by UID.
+    waiting: Mutex<HashMap<String, Instant>>,
 }
 
 impl Reconciles {
     /// `kind` is the resource's kind, as in metrics.
     pub fn new(kind: &'static str, metrics: Arc<Metrics>) -> Self {
         let permits = Semaphore::new(RECONCILES_MAX);
-        Self { kind, metrics, permits, failures: Mutex::default() }
+        Self { kind, metrics, permits, failures: Mutex::default(), waiting: Mutex::default() }
     }
 
     /// Runs the steps of one reconcile as soon as fewer than [`RECONCILES_MAX`] others run.
@@ -112,12 +114,18 @@ impl Reconciles {
         uid: &str,
         steps: impl FnOnce() -> F,
     ) -> Result<Action, Error<A>> {
+        let waiting = || self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        waiting().entry(uid.to_owned()).or_insert_with(Instant::now);
         let _permit = self.permits.acquire().await.expect("the semaphore is never closed");
         let begun = Instant::now();
         // The steps are large, and thousands of reconciles can wait.
         let result = Box::pin(steps()).await;
         let failed = result.as_ref().err().map(Error::reason);
         self.metrics.reconciled(self.kind, begun.elapsed(), failed);
+        // The conditions name a failed action.
+        if matches!(result, Ok(_) | Err(Error::Act(_))) {
+            waiting().remove(uid);
+        }
         match result {
             Ok(action) => {
                 self.failures.lock().unwrap_or_else(PoisonError::into_inner).remove(uid);
@@ -156,14 +164,14 @@ impl Reconciles {
     }
 
     /// Drives a controller until the future is dropped. `synced` is called when the initial lists are complete, `count`
-    /// at a steady interval.
+    /// at a steady interval for the metrics.
     pub async fn drive<K, T, E>(
         &self,
         namespace: Option<&str>,
         known: Store<K>,
         controller: impl Stream<Item = Result<T, E>>,
         synced: impl FnOnce() + Send,
-        count: impl Fn(&[Arc<K>]),
+        count: impl Fn(&[Arc<K>]) -> ConditionCounts,
     ) where
         K: reflector::Lookup<DynamicType = ()> + Clone + 'static,
         E: Display,
@@ -175,12 +183,21 @@ impl Reconciles {
             std::future::ready(())
         });
         let counting = async {
-            if known.wait_until_ready().await.is_ok() {
-                info!(namespace, kind = self.kind, count = known.len(), "watching resources");
-                synced();
+            let begun = Instant::now();
+            while tokio::time::timeout(SETTLED, known.wait_until_ready()).await.is_err() {
+                let summary = Summary { unreconciled: begun.elapsed(), ..Summary::default() };
+                self.metrics.set_summary(self.kind, namespace, summary);
             }
+            info!(namespace, kind = self.kind, count = known.len(), "watching resources");
+            synced();
             loop {
-                count(&known.state());
+                let resources = known.state();
+                let summary = Summary {
+                    conditions: count(&resources),
+                    unreconciled: self.longest_wait(&resources),
+                };
+                drop(resources);
+                self.metrics.set_summary(self.kind, namespace, summary);
                 tokio::time::sleep(SETTLED).await;
             }
         };
@@ -188,6 +205,13 @@ impl Reconciles {
             () = reconciles => {}
             () = counting => {}
         }
+    }
+
+    fn longest_wait<K: reflector::Lookup>(&self, resources: &[Arc<K>]) -> Duration {
+        let waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
+        let since =
+            resources.iter().filter_map(|it| waiting.get(&*reflector::Lookup::uid(&**it)?)).min();
+        since.map(Instant::elapsed).unwrap_or_default()
     }
 }
 
@@ -218,24 +242,78 @@ where
     }
 }
 
-/// Counts resources by the status of each of these conditions, and passes condition, status and count to `set`.
+/// Numbers of resources, by condition and status.
+pub type ConditionCounts = BTreeMap<(&'static str, &'static str), usize>;
+
+/// Counts resources by the status of each of these conditions.
 pub fn count_conditions<'a>(
     names: &[&'static str],
     resources: &(impl Iterator<Item = &'a [Condition]> + Clone),
-    set: impl Fn(&'static str, &'static str, usize),
-) {
-    for name in names {
-        for status in ["True", "False", "Unknown"] {
-            set(
-                name,
-                status,
-                resources.clone().filter(|seen| has_condition(seen, name, status)).count(),
-            );
-        }
-    }
+) -> ConditionCounts {
+    let all =
+        names.iter().flat_map(|name| ["True", "False", "Unknown"].map(|status| (*name, status)));
+    let count =
+        |(name, status)| resources.clone().filter(|seen| has_condition(seen, name, status)).count();
+    all.map(|state| (state, count(state))).collect()
 }
 
 /// Whether a condition has a status.
 pub fn has_condition(conditions: &[Condition], type_: &str, status: &str) -> bool {
     conditions.iter().any(|one| one.type_ == type_ && one.status == status)
+}
+
+#[cfg(test)]
+mod tests {
+    use futures::FutureExt as _;
+    use k8s_openapi::api::core::v1::ConfigMap;
+    use kube::runtime::watcher::Event;
+
+    use super::*;
+
+    fn resource() -> ConfigMap {
+        let metadata = serde_json::json!({ "metadata": { "name": "orders", "uid": "1" } });
+        serde_json::from_value(metadata).unwrap()
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn failing_list_and_observation_raise_the_gauge() {
+        let metrics = Arc::new(Metrics::default());
+        let reconciles = Reconciles::new("EventStore", Arc::clone(&metrics));
+        let (known, mut writer) = reflector::store::<ConfigMap>();
+        let controller = futures::stream::pending::<Result<(), String>>();
+        let mut driving =
+            Box::pin(reconciles.drive(None, known, controller, || {}, |_| BTreeMap::new()));
+        let mut gauge_after_a_minute = async || {
+            let _ = tokio::time::timeout(Duration::from_secs(61), &mut driving).await;
+            let text = metrics.text();
+            let line =
+                text.lines().find(|it| it.starts_with("reckon_operator_unreconciled_seconds"));
+            line.unwrap().rsplit(' ').next().unwrap().parse::<u64>().unwrap()
+        };
+        assert_eq!(gauge_after_a_minute().await, 60);
+        for event in [Event::Init, Event::InitApply(resource()), Event::InitDone] {
+            writer.apply_watcher_event(&event);
+        }
+        assert_eq!(gauge_after_a_minute().await, 0);
+        let run = async |result: Result<Action, crate::store::controller::Error>| {
+            drop(reconciles.run_once("1", || async { result }).await);
+        };
+        run(Err(Error::Observe(requests::Error::Timeout))).await;
+        assert!(gauge_after_a_minute().await >= 55);
+        run(Ok(Action::await_change())).await;
+        assert_eq!(gauge_after_a_minute().await, 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn resource_of_a_new_list_triggers_a_reconcile() {
+        let (known, mut writer) = reflector::store::<ConfigMap>();
+        let mut triggers = Box::pin(while_any_is_new(known, |_| true));
+        writer.apply_watcher_event(&Event::Init);
+        writer.apply_watcher_event(&Event::InitApply(resource()));
+        let interval = Duration::from_secs(WATCH_SECONDS.into());
+        assert!(tokio::time::timeout(interval * 3 / 2, triggers.next()).await.is_err());
+        writer.apply_watcher_event(&Event::InitDone);
+        tokio::time::advance(interval).await;
+        assert_eq!(triggers.next().now_or_never(), Some(Some(())));
+    }
 }

@@ -50,6 +50,14 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - description: The reason of Ready, such as Standby, Hibernated or NoQuorum
+      jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: State
+      type: string
+    - description: The age of the newest backup
+      jsonPath: .status.backup.lastSuccess.time
+      name: Last Backup
+      type: date
     name: v1alpha1
     schema:
       openAPIV3Schema:
@@ -295,7 +303,7 @@ spec:
                   credentials:
                     description: |-
                       A Secret in the same namespace. Its keys become environment variables of the nodes, such as `AWS_ACCESS_KEY_ID`.
-                      Absent: the nodes use the identity that their cloud gives them.
+                      When it changes, the operator replaces the pods. Absent: the nodes use the identity that their cloud gives them.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -326,6 +334,14 @@ spec:
                     x-kubernetes-validations:
                     - message: backup.keep must have last, within, or both
                       rule: has(self.last) || has(self.within)
+                  request:
+                    description: |-
+                      Makes a backup whenever this text changes, also with `suspend`. `status.backup.request` repeats it when that
+                      backup is complete.
+                    maxLength: 253
+                    minLength: 1
+                    nullable: true
+                    type: string
                   schedule:
                     description: |-
                       When to make backups: five cron fields in UTC (minute, hour, day of month, month, day of week), `@hourly`,
@@ -1451,7 +1467,7 @@ spec:
                       antiAffinity:
                         default: Preferred
                         description: |-
-                          Whether two pods of the store may run on the same Kubernetes node. `Preferred`: only if there is no other node
+                          Whether two of these pods may run on the same Kubernetes node. `Preferred`: only if there is no other node
                           for them. `Required`: never; a pod without a node of its own stays pending.
                         enum:
                         - Preferred
@@ -1498,8 +1514,8 @@ spec:
                         type: array
                       topologySpreadConstraints:
                         description: |-
-                          How the pods are spread over the cluster, as in a pod. A constraint without `labelSelector` applies to the pods
-                          of the store. Absent: evenly over zones if possible. An empty list: no constraints.
+                          How the pods are spread over the cluster, as in a pod. A constraint without `labelSelector` applies to these
+                          pods. Absent: evenly over zones if possible. An empty list: no constraints.
                         items:
                           properties:
                             labelSelector:
@@ -1667,8 +1683,8 @@ spec:
                 type: string
               restoreFrom:
                 description: |-
-                  The backup that a new store starts from; immutable. It has no effect once the store exists. Absent: the store
-                  starts empty.
+                  The backup that a new store starts from; immutable. Once the store exists, it has no effect and may be removed.
+                  Absent: the store starts empty.
                 nullable: true
                 properties:
                   backupID:
@@ -1685,8 +1701,8 @@ spec:
                     type: string
                   credentials:
                     description: |-
-                      A Secret in the same namespace. Its keys become environment variables of the nodes. If `backup.credentials` has
-                      the same key, the value from there is used.
+                      A Secret in the same namespace. Its keys become environment variables of the nodes. For this `url`, they replace
+                      those of `backup.credentials`.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -2407,7 +2423,7 @@ spec:
                   antiAffinity:
                     default: Preferred
                     description: |-
-                      Whether two pods of the store may run on the same Kubernetes node. `Preferred`: only if there is no other node
+                      Whether two of these pods may run on the same Kubernetes node. `Preferred`: only if there is no other node
                       for them. `Required`: never; a pod without a node of its own stays pending.
                     enum:
                     - Preferred
@@ -2454,8 +2470,8 @@ spec:
                     type: array
                   topologySpreadConstraints:
                     description: |-
-                      How the pods are spread over the cluster, as in a pod. A constraint without `labelSelector` applies to the pods
-                      of the store. Absent: evenly over zones if possible. An empty list: no constraints.
+                      How the pods are spread over the cluster, as in a pod. A constraint without `labelSelector` applies to these
+                      pods. Absent: evenly over zones if possible. An empty list: no constraints.
                     items:
                       properties:
                         labelSelector:
@@ -2635,6 +2651,28 @@ spec:
                       Annotations of the `ServiceAccount`, such as `eks.amazonaws.com/role-arn` or `iam.gke.io/gcp-service-account`.
                       With them, backups sign in to a cloud without keys.
                     type: object
+                  token:
+                    description: |-
+                      A token of the `ServiceAccount` for a cloud that has no webhook in this cluster. The nodes mount it as
+                      `/var/run/reckon/identity/token`.
+                    nullable: true
+                    properties:
+                      audience:
+                        description: The audience that the cloud expects.
+                        maxLength: 1024
+                        minLength: 1
+                        type: string
+                      configMap:
+                        description: >-
+                          A `ConfigMap` whose keys become files beside the token, such as Google's
+                          credential configuration.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                    required:
+                    - audience
+                    type: object
                 type: object
               services:
                 description: Additional metadata for the store's Services.
@@ -2706,6 +2744,22 @@ spec:
                     x-kubernetes-validations:
                     - message: "storage.autoGrow.step must be greater than zero: a percentage of the size such as 20%, or a quantity such as 10Gi"
                       rule: self.step.endsWith('%') || quantity(self.step).isGreaterThan(quantity('0'))
+                  claimMetadata:
+                    description: >-
+                      Additional labels and annotations for the volume claims, also for those that
+                      exist.
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations.
+                        type: object
+                      labels:
+                        additionalProperties:
+                          type: string
+                        description: Labels. Labels that the operator sets have precedence.
+                        type: object
+                    type: object
                   reclaimPolicy:
                     default: Retain
                     description: |-
@@ -2718,14 +2772,16 @@ spec:
                     type: string
                   size:
                     description: |-
-                      The size of each node's volume. It can grow but not shrink. To grow, the storage class must allow volume
-                      expansion.
+                      The size of each node's volume. To grow, the storage class must allow volume expansion. A smaller size moves
+                      the members to new volumes, one after the other.
                     maxLength: 32
                     minLength: 1
                     pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
                     type: string
                   storageClassName:
-                    description: "The storage class of the volumes; immutable. Absent: the cluster's default class."
+                    description: |-
+                      The storage class of the volumes. Another class moves the members to new volumes, one after the other. Absent:
+                      new volumes get the cluster's default class, and no member moves.
                     maxLength: 253
                     minLength: 1
                     nullable: true
@@ -2738,10 +2794,6 @@ spec:
                   rule: quantity(self.size).isGreaterThan(quantity('0'))
                 - message: storage.autoGrow.maxSize must be at least storage.size
                   rule: "!has(self.autoGrow) || quantity(self.autoGrow.maxSize).compareTo(quantity(self.size)) >= 0"
-                - message: "storage.storageClassName is immutable: create a new store and copy the events"
-                  rule: >-
-                    has(self.storageClassName) == has(oldSelf.storageClassName) &&
-                    (!has(self.storageClassName) || self.storageClassName == oldSelf.storageClassName)
               tls:
                 description: TLS for clients and between members. Changes need no restart.
                 properties:
@@ -2957,6 +3009,12 @@ spec:
                       message:
                         description: Why the attempt failed.
                         type: string
+                      request:
+                        description: >-
+                          The value of `spec.backup.request` with which the attempt began. Another one
+                          ends the backoff.
+                        nullable: true
+                        type: string
                       time:
                         description: When the attempt failed.
                         format: date-time
@@ -3009,6 +3067,10 @@ spec:
                     description: "When the next backup is due, by the schedule or as a retry. Absent: none is due."
                     format: date-time
                     type: string
+                  request:
+                    description: The value of `spec.backup.request` with which the newest backup began.
+                    nullable: true
+                    type: string
                   running:
                     description: >-
                       The backup that is being made. The operator writes this before it starts the
@@ -3017,6 +3079,10 @@ spec:
                     properties:
                       pod:
                         description: The pod that makes the backup.
+                        type: string
+                      request:
+                        description: The value of `spec.backup.request` at that time.
+                        nullable: true
                         type: string
                       startedAt:
                         description: When the backup was started.
@@ -3129,8 +3195,8 @@ spec:
                         type: string
                       credentials:
                         description: |-
-                          A Secret in the same namespace. Its keys become environment variables of the nodes. If `backup.credentials` has
-                          the same key, the value from there is used.
+                          A Secret in the same namespace. Its keys become environment variables of the nodes. For this `url`, they replace
+                          those of `backup.credentials`.
                         maxLength: 253
                         minLength: 1
                         nullable: true
@@ -3788,10 +3854,16 @@ spec:
                 description: The volumes of the nodes.
                 nullable: true
                 properties:
+                  acceptedClass:
+                    description: >-
+                      The value of `spec.storage.storageClassName` after the last move; empty during
+                      one. Another class begins a move.
+                    nullable: true
+                    type: string
                   acceptedSize:
                     description: >-
-                      The last value of `spec.storage.size` that all claims have requested. A later
-                      one can be taken back to it.
+                      The last value of `spec.storage.size` that all claims have requested. A smaller
+                      one begins a move.
                     maxLength: 32
                     minLength: 1
                     pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
@@ -3808,8 +3880,8 @@ spec:
                     type: string
                   grownTo:
                     description: |-
-                      The size that automatic growth has reached. It stays when automatic growth is turned off, because volumes cannot
-                      shrink.
+                      The size that automatic growth has reached. It stays when automatic growth is turned off, until
+                      `spec.storage.size` is lowered.
                     maxLength: 32
                     minLength: 1
                     pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
@@ -3827,6 +3899,10 @@ spec:
                     maxLength: 32
                     minLength: 1
                     pattern: ^([0-9]+(\.[0-9]*)?|\.[0-9]+)(([KMGTPE]i)|[numkMGTPE]|([eE][+-]?[0-9]+))?$
+                    type: string
+                  spareClaim:
+                    description: "During a move to other volumes: the claim of the additional voter. It is deleted afterwards."
+                    nullable: true
                     type: string
                 type: object
               version:
@@ -3847,16 +3923,14 @@ spec:
           rule: self.metadata.name.matches('^[a-z]([-a-z0-9]*[a-z0-9])?$')
         - message: "metadata.name must have at most 47 characters with spec.readReplicas: their StatefulSet is <name>-read"
           rule: "!has(self.spec.readReplicas) || size(self.metadata.name) <= 47"
-        - message: "storage.size can grow but never shrink: Kubernetes cannot shrink volumes. A size that the claims have not got can be taken back to status.storage.acceptedSize"
-          rule: >-
-            quantity(self.spec.storage.size).compareTo(quantity(oldSelf.spec.storage.size))
-            >= 0 || (has(oldSelf.status) && has(oldSelf.status.storage) &&
-            has(oldSelf.status.storage.acceptedSize) &&
-            quantity(self.spec.storage.size).compareTo(quantity(oldSelf.status.storage.acceptedSize)) >= 0)
         - message: "spec.restoreFrom is immutable: only a new store can be restored"
+          rule: "!has(self.spec.restoreFrom) || !has(oldSelf.spec.restoreFrom) || self.spec.restoreFrom == oldSelf.spec.restoreFrom"
+        - message: "spec.restoreFrom can be removed only when the store exists: delete this EventStore to give up its restore"
           rule: >-
-            has(self.spec.restoreFrom) == has(oldSelf.spec.restoreFrom) &&
-            (!has(self.spec.restoreFrom) || self.spec.restoreFrom == oldSelf.spec.restoreFrom)
+            has(self.spec.restoreFrom) || !has(oldSelf.spec.restoreFrom) ||
+            (has(oldSelf.status) && has(oldSelf.status.clusterID))
+        - message: "spec.restoreFrom cannot be added: only a new store can be restored"
+          rule: "!has(self.spec.restoreFrom) || has(oldSelf.spec.restoreFrom) || (has(oldSelf.status) && has(oldSelf.status.initialisation) && has(oldSelf.status.initialisation.restoreFrom) && [oldSelf.status.initialisation.restoreFrom].all(was, [self.spec.restoreFrom].all(now, now.url == was.url && (has(now.clusterID) ? has(was.clusterID) && now.clusterID == was.clusterID : !has(was.clusterID)) && (has(now.backupID) ? has(was.backupID) && now.backupID == was.backupID : !has(was.backupID)) && (has(now.position) ? has(was.position) && now.position == was.position : !has(was.position)) && (has(now.time) ? has(was.time) && now.time == was.time : !has(was.time)))))"
         - message: "spec.standby needs spec.restoreFrom without position, time and backupID: a standby follows the newest point"
           rule: "!has(self.spec.standby) || (has(self.spec.restoreFrom) && !has(self.spec.restoreFrom.position) && !has(self.spec.restoreFrom.time) && !has(self.spec.restoreFrom.backupID))"
         - message: "spec.standby cannot be added: create a new EventStore with empty volumes"

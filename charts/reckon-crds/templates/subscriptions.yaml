@@ -195,6 +195,20 @@ spec:
                       If true, the rows of deleted, truncated and scavenged events stay. Erasures
                       still clear them.
                     type: boolean
+                  podMetadata:
+                    description: Additional labels and annotations for the pods.
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations.
+                        type: object
+                      labels:
+                        additionalProperties:
+                          type: string
+                        description: Labels. Labels that the operator sets have precedence.
+                        type: object
+                    type: object
                   rebuild:
                     description: |-
                       If true, a changed setup fills its tables from the table `events`, and they then replace the old ones. Otherwise a
@@ -231,6 +245,707 @@ spec:
                           x-kubernetes-preserve-unknown-fields: true
                         description: The resources that Kubernetes reserves for the container.
                         type: object
+                    type: object
+                  scheduling:
+                    description: "On which Kubernetes nodes the pods may run. Absent: on any."
+                    nullable: true
+                    properties:
+                      affinity:
+                        description: "Affinity, as in a pod. It replaces `antiAffinity: Preferred`, and is added to `Required`."
+                        properties:
+                          nodeAffinity:
+                            properties:
+                              preferredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    preference:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                - Gt
+                                                - Lt
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchFields:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                - Gt
+                                                - Lt
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                      type: object
+                                    weight:
+                                      format: int32
+                                      maximum: 100.0
+                                      minimum: 1.0
+                                      type: integer
+                                  required:
+                                  - preference
+                                  - weight
+                                  type: object
+                                type: array
+                              requiredDuringSchedulingIgnoredDuringExecution:
+                                properties:
+                                  nodeSelectorTerms:
+                                    items:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                - Gt
+                                                - Lt
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchFields:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                - Gt
+                                                - Lt
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                      type: object
+                                    type: array
+                                required:
+                                - nodeSelectorTerms
+                                type: object
+                            type: object
+                          podAffinity:
+                            properties:
+                              preferredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    podAffinityTerm:
+                                      properties:
+                                        labelSelector:
+                                          anyOf:
+                                          - maxProperties: 1
+                                            required:
+                                            - matchLabels
+                                          - maxProperties: 1
+                                            required:
+                                            - matchExpressions
+                                          - maxProperties: 2
+                                            required:
+                                            - matchExpressions
+                                            - matchLabels
+                                          - maxProperties: 0
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    enum:
+                                                    - In
+                                                    - NotIn
+                                                    - Exists
+                                                    - DoesNotExist
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        matchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        mismatchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        namespaceSelector:
+                                          anyOf:
+                                          - maxProperties: 1
+                                            required:
+                                            - matchLabels
+                                          - maxProperties: 1
+                                            required:
+                                            - matchExpressions
+                                          - maxProperties: 2
+                                            required:
+                                            - matchExpressions
+                                            - matchLabels
+                                          - maxProperties: 0
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    enum:
+                                                    - In
+                                                    - NotIn
+                                                    - Exists
+                                                    - DoesNotExist
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        namespaces:
+                                          items:
+                                            type: string
+                                          type: array
+                                        topologyKey:
+                                          type: string
+                                      required:
+                                      - topologyKey
+                                      type: object
+                                    weight:
+                                      format: int32
+                                      maximum: 100.0
+                                      minimum: 1.0
+                                      type: integer
+                                  required:
+                                  - podAffinityTerm
+                                  - weight
+                                  type: object
+                                type: array
+                              requiredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    labelSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    matchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    mismatchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    namespaceSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    namespaces:
+                                      items:
+                                        type: string
+                                      type: array
+                                    topologyKey:
+                                      type: string
+                                  required:
+                                  - topologyKey
+                                  type: object
+                                type: array
+                            type: object
+                          podAntiAffinity:
+                            properties:
+                              preferredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    podAffinityTerm:
+                                      properties:
+                                        labelSelector:
+                                          anyOf:
+                                          - maxProperties: 1
+                                            required:
+                                            - matchLabels
+                                          - maxProperties: 1
+                                            required:
+                                            - matchExpressions
+                                          - maxProperties: 2
+                                            required:
+                                            - matchExpressions
+                                            - matchLabels
+                                          - maxProperties: 0
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    enum:
+                                                    - In
+                                                    - NotIn
+                                                    - Exists
+                                                    - DoesNotExist
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        matchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        mismatchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        namespaceSelector:
+                                          anyOf:
+                                          - maxProperties: 1
+                                            required:
+                                            - matchLabels
+                                          - maxProperties: 1
+                                            required:
+                                            - matchExpressions
+                                          - maxProperties: 2
+                                            required:
+                                            - matchExpressions
+                                            - matchLabels
+                                          - maxProperties: 0
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    enum:
+                                                    - In
+                                                    - NotIn
+                                                    - Exists
+                                                    - DoesNotExist
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        namespaces:
+                                          items:
+                                            type: string
+                                          type: array
+                                        topologyKey:
+                                          type: string
+                                      required:
+                                      - topologyKey
+                                      type: object
+                                    weight:
+                                      format: int32
+                                      maximum: 100.0
+                                      minimum: 1.0
+                                      type: integer
+                                  required:
+                                  - podAffinityTerm
+                                  - weight
+                                  type: object
+                                type: array
+                              requiredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    labelSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    matchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    mismatchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    namespaceSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    namespaces:
+                                      items:
+                                        type: string
+                                      type: array
+                                    topologyKey:
+                                      type: string
+                                  required:
+                                  - topologyKey
+                                  type: object
+                                type: array
+                            type: object
+                        type: object
+                      antiAffinity:
+                        default: Preferred
+                        description: |-
+                          Whether two of these pods may run on the same Kubernetes node. `Preferred`: only if there is no other node
+                          for them. `Required`: never; a pod without a node of its own stays pending.
+                        enum:
+                        - Preferred
+                        - Required
+                        type: string
+                      nodeSelector:
+                        additionalProperties:
+                          type: string
+                        description: Labels that a Kubernetes node must have, as in a pod.
+                        type: object
+                      priorityClassName:
+                        description: >-
+                          The `PriorityClass` of the pods. It decides which pods are scheduled first when
+                          resources are short.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      tolerations:
+                        description: Taints that the pods tolerate, as in a pod.
+                        items:
+                          properties:
+                            effect:
+                              enum:
+                              - NoSchedule
+                              - PreferNoSchedule
+                              - NoExecute
+                              type: string
+                            key:
+                              type: string
+                            operator:
+                              enum:
+                              - Exists
+                              - Equal
+                              - Lt
+                              - Gt
+                              type: string
+                            tolerationSeconds:
+                              format: int64
+                              type: integer
+                            value:
+                              type: string
+                          type: object
+                        type: array
+                      topologySpreadConstraints:
+                        description: |-
+                          How the pods are spread over the cluster, as in a pod. A constraint without `labelSelector` applies to these
+                          pods. Absent: evenly over zones if possible. An empty list: no constraints.
+                        items:
+                          properties:
+                            labelSelector:
+                              anyOf:
+                              - maxProperties: 1
+                                required:
+                                - matchLabels
+                              - maxProperties: 1
+                                required:
+                                - matchExpressions
+                              - maxProperties: 2
+                                required:
+                                - matchExpressions
+                                - matchLabels
+                              - maxProperties: 0
+                              properties:
+                                matchExpressions:
+                                  items:
+                                    properties:
+                                      key:
+                                        type: string
+                                      operator:
+                                        enum:
+                                        - In
+                                        - NotIn
+                                        - Exists
+                                        - DoesNotExist
+                                        type: string
+                                      values:
+                                        items:
+                                          type: string
+                                        type: array
+                                    required:
+                                    - key
+                                    - operator
+                                    type: object
+                                  type: array
+                                matchLabels:
+                                  additionalProperties:
+                                    type: string
+                                  type: object
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            matchLabelKeys:
+                              items:
+                                type: string
+                              type: array
+                            maxSkew:
+                              format: int32
+                              minimum: 1.0
+                              type: integer
+                            minDomains:
+                              format: int32
+                              minimum: 1.0
+                              type: integer
+                            nodeAffinityPolicy:
+                              enum:
+                              - Honor
+                              - Ignore
+                              type: string
+                            nodeTaintsPolicy:
+                              enum:
+                              - Honor
+                              - Ignore
+                              type: string
+                            topologyKey:
+                              minLength: 1
+                              type: string
+                            whenUnsatisfiable:
+                              enum:
+                              - DoNotSchedule
+                              - ScheduleAnyway
+                              type: string
+                          required:
+                          - maxSkew
+                          - topologyKey
+                          - whenUnsatisfiable
+                          type: object
+                        type: array
                     type: object
                   schema:
                     description: >-
@@ -555,6 +1270,20 @@ spec:
                     - Binary
                     - Structured
                     type: string
+                  podMetadata:
+                    description: Additional labels and annotations for the pods.
+                    properties:
+                      annotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations.
+                        type: object
+                      labels:
+                        additionalProperties:
+                          type: string
+                        description: Labels. Labels that the operator sets have precedence.
+                        type: object
+                    type: object
                   replicas:
                     default: 1
                     description: |-
@@ -585,6 +1314,707 @@ spec:
                           x-kubernetes-preserve-unknown-fields: true
                         description: The resources that Kubernetes reserves for the container.
                         type: object
+                    type: object
+                  scheduling:
+                    description: "On which Kubernetes nodes the pods may run. Absent: on any."
+                    nullable: true
+                    properties:
+                      affinity:
+                        description: "Affinity, as in a pod. It replaces `antiAffinity: Preferred`, and is added to `Required`."
+                        properties:
+                          nodeAffinity:
+                            properties:
+                              preferredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    preference:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                - Gt
+                                                - Lt
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchFields:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                - Gt
+                                                - Lt
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                      type: object
+                                    weight:
+                                      format: int32
+                                      maximum: 100.0
+                                      minimum: 1.0
+                                      type: integer
+                                  required:
+                                  - preference
+                                  - weight
+                                  type: object
+                                type: array
+                              requiredDuringSchedulingIgnoredDuringExecution:
+                                properties:
+                                  nodeSelectorTerms:
+                                    items:
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                - Gt
+                                                - Lt
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchFields:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                - Gt
+                                                - Lt
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                      type: object
+                                    type: array
+                                required:
+                                - nodeSelectorTerms
+                                type: object
+                            type: object
+                          podAffinity:
+                            properties:
+                              preferredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    podAffinityTerm:
+                                      properties:
+                                        labelSelector:
+                                          anyOf:
+                                          - maxProperties: 1
+                                            required:
+                                            - matchLabels
+                                          - maxProperties: 1
+                                            required:
+                                            - matchExpressions
+                                          - maxProperties: 2
+                                            required:
+                                            - matchExpressions
+                                            - matchLabels
+                                          - maxProperties: 0
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    enum:
+                                                    - In
+                                                    - NotIn
+                                                    - Exists
+                                                    - DoesNotExist
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        matchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        mismatchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        namespaceSelector:
+                                          anyOf:
+                                          - maxProperties: 1
+                                            required:
+                                            - matchLabels
+                                          - maxProperties: 1
+                                            required:
+                                            - matchExpressions
+                                          - maxProperties: 2
+                                            required:
+                                            - matchExpressions
+                                            - matchLabels
+                                          - maxProperties: 0
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    enum:
+                                                    - In
+                                                    - NotIn
+                                                    - Exists
+                                                    - DoesNotExist
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        namespaces:
+                                          items:
+                                            type: string
+                                          type: array
+                                        topologyKey:
+                                          type: string
+                                      required:
+                                      - topologyKey
+                                      type: object
+                                    weight:
+                                      format: int32
+                                      maximum: 100.0
+                                      minimum: 1.0
+                                      type: integer
+                                  required:
+                                  - podAffinityTerm
+                                  - weight
+                                  type: object
+                                type: array
+                              requiredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    labelSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    matchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    mismatchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    namespaceSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    namespaces:
+                                      items:
+                                        type: string
+                                      type: array
+                                    topologyKey:
+                                      type: string
+                                  required:
+                                  - topologyKey
+                                  type: object
+                                type: array
+                            type: object
+                          podAntiAffinity:
+                            properties:
+                              preferredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    podAffinityTerm:
+                                      properties:
+                                        labelSelector:
+                                          anyOf:
+                                          - maxProperties: 1
+                                            required:
+                                            - matchLabels
+                                          - maxProperties: 1
+                                            required:
+                                            - matchExpressions
+                                          - maxProperties: 2
+                                            required:
+                                            - matchExpressions
+                                            - matchLabels
+                                          - maxProperties: 0
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    enum:
+                                                    - In
+                                                    - NotIn
+                                                    - Exists
+                                                    - DoesNotExist
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        matchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        mismatchLabelKeys:
+                                          items:
+                                            type: string
+                                          type: array
+                                        namespaceSelector:
+                                          anyOf:
+                                          - maxProperties: 1
+                                            required:
+                                            - matchLabels
+                                          - maxProperties: 1
+                                            required:
+                                            - matchExpressions
+                                          - maxProperties: 2
+                                            required:
+                                            - matchExpressions
+                                            - matchLabels
+                                          - maxProperties: 0
+                                          properties:
+                                            matchExpressions:
+                                              items:
+                                                properties:
+                                                  key:
+                                                    type: string
+                                                  operator:
+                                                    enum:
+                                                    - In
+                                                    - NotIn
+                                                    - Exists
+                                                    - DoesNotExist
+                                                    type: string
+                                                  values:
+                                                    items:
+                                                      type: string
+                                                    type: array
+                                                required:
+                                                - key
+                                                - operator
+                                                type: object
+                                              type: array
+                                            matchLabels:
+                                              additionalProperties:
+                                                type: string
+                                              type: object
+                                          type: object
+                                          x-kubernetes-preserve-unknown-fields: true
+                                        namespaces:
+                                          items:
+                                            type: string
+                                          type: array
+                                        topologyKey:
+                                          type: string
+                                      required:
+                                      - topologyKey
+                                      type: object
+                                    weight:
+                                      format: int32
+                                      maximum: 100.0
+                                      minimum: 1.0
+                                      type: integer
+                                  required:
+                                  - podAffinityTerm
+                                  - weight
+                                  type: object
+                                type: array
+                              requiredDuringSchedulingIgnoredDuringExecution:
+                                items:
+                                  properties:
+                                    labelSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    matchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    mismatchLabelKeys:
+                                      items:
+                                        type: string
+                                      type: array
+                                    namespaceSelector:
+                                      anyOf:
+                                      - maxProperties: 1
+                                        required:
+                                        - matchLabels
+                                      - maxProperties: 1
+                                        required:
+                                        - matchExpressions
+                                      - maxProperties: 2
+                                        required:
+                                        - matchExpressions
+                                        - matchLabels
+                                      - maxProperties: 0
+                                      properties:
+                                        matchExpressions:
+                                          items:
+                                            properties:
+                                              key:
+                                                type: string
+                                              operator:
+                                                enum:
+                                                - In
+                                                - NotIn
+                                                - Exists
+                                                - DoesNotExist
+                                                type: string
+                                              values:
+                                                items:
+                                                  type: string
+                                                type: array
+                                            required:
+                                            - key
+                                            - operator
+                                            type: object
+                                          type: array
+                                        matchLabels:
+                                          additionalProperties:
+                                            type: string
+                                          type: object
+                                      type: object
+                                      x-kubernetes-preserve-unknown-fields: true
+                                    namespaces:
+                                      items:
+                                        type: string
+                                      type: array
+                                    topologyKey:
+                                      type: string
+                                  required:
+                                  - topologyKey
+                                  type: object
+                                type: array
+                            type: object
+                        type: object
+                      antiAffinity:
+                        default: Preferred
+                        description: |-
+                          Whether two of these pods may run on the same Kubernetes node. `Preferred`: only if there is no other node
+                          for them. `Required`: never; a pod without a node of its own stays pending.
+                        enum:
+                        - Preferred
+                        - Required
+                        type: string
+                      nodeSelector:
+                        additionalProperties:
+                          type: string
+                        description: Labels that a Kubernetes node must have, as in a pod.
+                        type: object
+                      priorityClassName:
+                        description: >-
+                          The `PriorityClass` of the pods. It decides which pods are scheduled first when
+                          resources are short.
+                        maxLength: 253
+                        minLength: 1
+                        nullable: true
+                        type: string
+                      tolerations:
+                        description: Taints that the pods tolerate, as in a pod.
+                        items:
+                          properties:
+                            effect:
+                              enum:
+                              - NoSchedule
+                              - PreferNoSchedule
+                              - NoExecute
+                              type: string
+                            key:
+                              type: string
+                            operator:
+                              enum:
+                              - Exists
+                              - Equal
+                              - Lt
+                              - Gt
+                              type: string
+                            tolerationSeconds:
+                              format: int64
+                              type: integer
+                            value:
+                              type: string
+                          type: object
+                        type: array
+                      topologySpreadConstraints:
+                        description: |-
+                          How the pods are spread over the cluster, as in a pod. A constraint without `labelSelector` applies to these
+                          pods. Absent: evenly over zones if possible. An empty list: no constraints.
+                        items:
+                          properties:
+                            labelSelector:
+                              anyOf:
+                              - maxProperties: 1
+                                required:
+                                - matchLabels
+                              - maxProperties: 1
+                                required:
+                                - matchExpressions
+                              - maxProperties: 2
+                                required:
+                                - matchExpressions
+                                - matchLabels
+                              - maxProperties: 0
+                              properties:
+                                matchExpressions:
+                                  items:
+                                    properties:
+                                      key:
+                                        type: string
+                                      operator:
+                                        enum:
+                                        - In
+                                        - NotIn
+                                        - Exists
+                                        - DoesNotExist
+                                        type: string
+                                      values:
+                                        items:
+                                          type: string
+                                        type: array
+                                    required:
+                                    - key
+                                    - operator
+                                    type: object
+                                  type: array
+                                matchLabels:
+                                  additionalProperties:
+                                    type: string
+                                  type: object
+                              type: object
+                              x-kubernetes-preserve-unknown-fields: true
+                            matchLabelKeys:
+                              items:
+                                type: string
+                              type: array
+                            maxSkew:
+                              format: int32
+                              minimum: 1.0
+                              type: integer
+                            minDomains:
+                              format: int32
+                              minimum: 1.0
+                              type: integer
+                            nodeAffinityPolicy:
+                              enum:
+                              - Honor
+                              - Ignore
+                              type: string
+                            nodeTaintsPolicy:
+                              enum:
+                              - Honor
+                              - Ignore
+                              type: string
+                            topologyKey:
+                              minLength: 1
+                              type: string
+                            whenUnsatisfiable:
+                              enum:
+                              - DoNotSchedule
+                              - ScheduleAnyway
+                              type: string
+                          required:
+                          - maxSkew
+                          - topologyKey
+                          - whenUnsatisfiable
+                          type: object
+                        type: array
                     type: object
                   service:
                     description: A Service in the subscription's namespace that is the endpoint.

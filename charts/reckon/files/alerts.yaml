@@ -136,7 +136,7 @@ groups:
           severity: warning
         annotations:
           summary: 'The backups of {{ $value }} EventStores fail or are overdue'
-          runbook: 'The condition `BackedUp` of the store gives the reason, and `status.backup` the time of the last backup. The usual cause is a wrong backup URL or wrong credentials. Pods use a changed Secret only after a restart.'
+          runbook: 'The condition `BackedUp` of the store gives the reason, and `status.backup` the time of the last backup. The usual cause is a wrong backup URL or wrong credentials.'
       - alert: ReckonBackupLags
         expr: 'max by (namespace, store) (reckon_backup_lag_seconds > 12 * reckon_backup_interval_seconds)'
         for: 2m
@@ -238,3 +238,11 @@ groups:
         annotations:
           summary: 'No operator of Reckon is active'
           runbook: 'Stores keep running, but members are not replaced, the pod of a new leader is not labelled, and changed specifications are not applied. Check the Deployment of the operator and its Lease.'
+      - alert: ReckonOperatorNotReconciling
+        expr: 'max by (kind) (reckon_operator_unreconciled_seconds) > 300'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'The operator has not reconciled a {{ $labels.kind }} for {{ $value | humanizeDuration }}'
+          runbook: 'The conditions of such a resource are outdated, and its backups and repairs have stopped. The log of the operator names the request that fails. The usual causes are a missing right and an admission webhook that refuses the status.'

@@ -86,6 +86,10 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 - apiGroups: [""]
   resources: [pods, persistentvolumeclaims]
   verbs: [get, list, watch, patch, delete]
+# Only for a dry run: before the operator replaces a pod, it asks whether the new one would be admitted.
+- apiGroups: [""]
+  resources: [pods]
+  verbs: [create]
 # The operator reads these objects by name. It changes and deletes only objects that it created for a store.
 - apiGroups: [""]
   resources: [services, configmaps, serviceaccounts]

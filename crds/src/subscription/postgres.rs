@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::SecretKeyRef;
 use super::sink::replicas_default;
-use crate::{Resources, TrustedCertificates};
+use crate::{PodMetadata, Resources, Scheduling, TrustedCertificates};
 
 /// A schema in PostgreSQL whose table `events` has each selected event once. The operator runs pods that fill it.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -56,6 +56,14 @@ pub struct Postgres {
     /// CPU and memory of each pod.
     #[serde(default = "resources_default")]
     pub resources: Resources,
+
+    /// Additional labels and annotations for the pods.
+    #[serde(default, skip_serializing_if = "PodMetadata::is_empty")]
+    pub pod_metadata: PodMetadata,
+
+    /// On which Kubernetes nodes the pods may run. Absent: on any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheduling: Option<Scheduling>,
 
     /// The container image of the pods. Absent: `connectImage` of the operator's chart.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -7,7 +7,7 @@ use kube::core::Duration;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-use crate::{Resources, TrustedCertificates, duration, schema};
+use crate::{PodMetadata, Resources, Scheduling, TrustedCertificates, duration, schema};
 
 /// An HTTP endpoint that receives the events as CloudEvents 1.0. The operator runs pods that send them. Set exactly one
 /// of `url` and `service`.
@@ -82,6 +82,14 @@ pub struct Sink {
     /// CPU and memory of each pod.
     #[serde(default = "Resources::default_for_sink")]
     pub resources: Resources,
+
+    /// Additional labels and annotations for the pods.
+    #[serde(default, skip_serializing_if = "PodMetadata::is_empty")]
+    pub pod_metadata: PodMetadata,
+
+    /// On which Kubernetes nodes the pods may run. Absent: on any.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scheduling: Option<Scheduling>,
 
     /// The container image of the pods. Absent: the image of the store's nodes.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -89,7 +89,10 @@ fn definitions_have_short_names_and_columns() {
     let version = version::<EventStore>();
     assert_eq!(version["subresources"]["scale"]["specReplicasPath"], ".spec.replicas");
     assert_eq!(version["subresources"]["scale"]["labelSelectorPath"], ".status.selector");
-    assert_eq!(columns::<EventStore>(), ["Ready", "Members", "Leader", "Version", "Age"]);
+    assert_eq!(
+        columns::<EventStore>(),
+        ["Ready", "Members", "Leader", "Version", "Age", "State", "Last Backup"]
+    );
     let expected = ["Store", "Type", "Ready", "Lag", "Parked", "Age"];
     assert_eq!(columns::<Subscription>(), expected);
 }

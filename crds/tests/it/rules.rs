@@ -77,22 +77,12 @@ fn storage_size_must_be_positive() {
 }
 
 #[test]
-fn storage_size_can_grow_but_not_shrink() {
+fn storage_size_and_class_can_change() {
     check_update(size("1Gi"), size("2Gi"), None);
-    check_update(size("1Gi"), size("1024Mi"), None);
-    check_update(size("2Gi"), size("1Gi"), Some("never shrink"));
-    check_update(size("1Gi"), size("1G"), Some("never shrink"));
-}
-
-#[test]
-fn size_without_claims_can_be_taken_back() {
-    let refused = |store: &mut EventStore| {
-        size("100Gi")(store);
-        store.status =
-            serde_json::from_value(json!({ "storage": { "acceptedSize": "2Gi" } })).unwrap();
-    };
-    check_update(refused, size("2Gi"), None);
-    check_update(refused, size("1Gi"), Some("never shrink"));
+    check_update(size("2Gi"), size("1Gi"), None);
+    check_update(class(None), class(Some("fast")), None);
+    check_update(class(Some("fast")), class(Some("cheap")), None);
+    check_update(class(Some("fast")), class(None), None);
 }
 
 /// Turns on automatic growth, with this step and maximum size.
@@ -132,15 +122,6 @@ fn replace_after_must_be_at_least_one_minute() {
     check(after("1m"), None);
     check(after("24h"), None);
     check(after("59s"), Some("at least 1m"));
-}
-
-#[test]
-fn storage_class_is_immutable_even_if_absent() {
-    check_update(class(Some("fast")), class(Some("fast")), None);
-    check_update(class(None), class(None), None);
-    check_update(class(Some("fast")), class(Some("slow")), Some("immutable"));
-    check_update(class(None), class(Some("slow")), Some("immutable"));
-    check_update(class(Some("fast")), class(None), Some("immutable"));
 }
 
 #[test]
@@ -269,9 +250,33 @@ fn restore_from_is_immutable_and_selects_one_backup() {
     check(restore(json!({ "url": "file:///restore/a", "volume": "old" })), None);
     check(restore(json!({ "url": "file:///backups/a", "volume": "old" })), Some("must be within"));
     check_update(from(json!({})), from(json!({})), None);
-    check_update(from(json!({})), |_| {}, Some("immutable"));
-    check_update(|_| {}, from(json!({})), Some("immutable"));
+    check_update(from(json!({})), |_| {}, Some("only when the store exists"));
+    check_update(|_| {}, from(json!({})), Some("cannot be added"));
     check_update(from(json!({})), from(json!({ "position": 7 })), Some("immutable"));
+}
+
+#[test]
+fn restore_leaves_and_returns_once_store_exists() {
+    let first = json!({ "url": "s3://backups/orders", "position": 7 });
+    let restored = |from: serde_json::Value| {
+        let intent = json!({
+            "pod": "", "podUID": "", "volumeClaimUID": "", "volumeID": "", "clusterID": "a", "restoreFrom": first,
+        });
+        move |store: &mut EventStore| {
+            store.spec.restore_from = serde_json::from_value(from).unwrap();
+            store.status =
+                serde_json::from_value(json!({ "clusterID": "a", "initialisation": intent }))
+                    .unwrap();
+        }
+    };
+    check_update(restored(first.clone()), restored(json!(null)), None);
+    check_update(restored(json!(null)), restored(first.clone()), None);
+    for other in [
+        json!({ "url": "s3://backups/orders" }),
+        json!({ "url": "s3://backups/orders", "position": 8 }),
+    ] {
+        check_update(restored(json!(null)), restored(other), Some("cannot be added"));
+    }
 }
 
 #[test]

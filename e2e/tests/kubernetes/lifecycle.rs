@@ -50,10 +50,6 @@ pub async fn invalid_specifications_are_refused_with_a_reason(fixture: Arc<Fixtu
     }
     fixture.kubernetes.apply(&fixture.namespace, &manifest("wrong", 1, fractions))?;
     wait_for_reason(&fixture, "wrong", "Hibernated").await?;
-    // Values that are valid in a new store, but cannot be changed later.
-    fixture.kubernetes.apply(&fixture.namespace, &manifest("orders", 1, ""))?;
-    refused(&manifest("orders", 1, "").replace("1Gi", "512Mi"), "never shrink")?;
-    refused(&manifest("orders", 1, "    storageClassName: other\n"), "immutable")?;
     // Only the operator can tell that a class does not exist.
     let misspelt = manifest("misspelt", 1, "    storageClassName: absent\n");
     fixture.kubernetes.apply(&fixture.namespace, &misspelt)?;
@@ -63,10 +59,13 @@ pub async fn invalid_specifications_are_refused_with_a_reason(fixture: Arc<Fixtu
         ensure!(message.contains("storage class absent does not exist"), "Ready: {message}");
         Ok(Some(()))
     })
-    .await
+    .await?;
+    // Without a class, the pending claim is replaced by one of the default class.
+    fixture.apply_store("misspelt", 1)?;
+    fixture.wait_ready("misspelt").await
 }
 
-async fn wait_for_reason(fixture: &Fixture, store: &str, reason: &str) -> Result<()> {
+pub async fn wait_for_reason(fixture: &Fixture, store: &str, reason: &str) -> Result<()> {
     wait_until(&format!("store {store} has the reason {reason}"), READY_LIMIT, || async {
         let output = r#"--output=jsonpath={.status.conditions[?(@.type=="Ready")].reason}"#;
         let found = fixture.kubectl(&["get", "evs", store, output]).await?;

@@ -14,6 +14,7 @@ mod damage;
 mod data;
 mod failpoints;
 mod failures;
+mod fields;
 mod gateway;
 mod gitops;
 mod kurrentdb;
@@ -23,6 +24,7 @@ mod manual;
 mod many_resources;
 mod memory;
 mod meshes;
+mod moves;
 mod operations;
 mod plugin;
 mod read_models;
@@ -30,6 +32,7 @@ mod read_replicas;
 mod release_files;
 mod releases;
 mod remediation;
+mod rollouts;
 mod scaling;
 mod security;
 mod serving;
@@ -88,6 +91,7 @@ const TESTS: &[Test] = tests![
     Namespace: plugin::kubectl_plugin_reaches_store_from_outside_the_cluster,
     Namespace: operations::held_feature_level_rises_after_release,
     Namespace: lifecycle::deleted_store_keeps_volumes_only_with_policy_retain,
+    Namespace: rollouts::sole_voter_outlasts_a_refused_replacement,
     Namespace: serving::every_pod_of_a_ready_store_serves_requests,
     Namespace: operations::protected_store_cannot_be_deleted,
     Namespace: serving::dev_container_accepts_clients,
@@ -110,6 +114,11 @@ const TESTS: &[Test] = tests![
 /// These need the programs of an earlier release or of other projects, or do not fit into the time of `.ci/run`.
 const RELEASE_TESTS: &[Test] = tests![
     Namespace: releases::upgrade_from_earlier_release_loses_nothing,
+    Operator: releases::operator_adopts_stores_of_earlier_release,
+    Namespace: fields::fields_of_stores_take_effect_and_revert,
+    Namespace: fields::fields_of_subscriptions_take_effect_and_revert,
+    Operator: moves::voters_move_to_another_class_under_load,
+    Namespace: rollouts::restore_and_backup_use_their_own_keys,
     Namespace: standby::three_voters_switch_return_and_survive_disaster,
     EmptyCluster: gitops::argocd_follows_commits_without_loss,
     EmptyCluster: gitops::flux_follows_commits_without_loss,

@@ -12,7 +12,8 @@ use crate::json::derive_json;
 use crate::shared_calls::SharedCalls;
 
 /// The services that tests replace.
-const REPLACED_SERVICES: [&str; 5] = ["Backups", "Cluster", "Scavenge", "Streams", "Subscriptions"];
+const REPLACED_SERVICES: [&str; 8] =
+    ["Backups", "Cluster", "Keys", "Links", "Scavenge", "Schemas", "Streams", "Subscriptions"];
 
 const WITHIN_API: SharedCalls = SharedCalls { api_crate: "crate" };
 const OUTSIDE_API: SharedCalls = SharedCalls { api_crate: "reckon_api" };

@@ -30,6 +30,12 @@ impl Nodes {
         }
     }
 
+    /// The master keys of the store, and the members that lack them.
+    pub async fn key_status(&self, address: &Address) -> Result<v1::KeyStatusResponse, Status> {
+        let mut client = KeysClient::new(self.channel(address));
+        with_timeout(MEMBERS_TIMEOUT, |it| client.status(it), v1::KeyStatusRequest {}).await
+    }
+
     /// The event types that have a schema.
     pub async fn schemas(&self, address: &Address) -> Result<Vec<v1::SchemaInfo>, Status> {
         let mut client =

@@ -3,124 +3,39 @@
 //! This module decides nothing. Every action carries the state that it was planned for (a UID, a resource version or a
 //! membership), and its receiver refuses it if that state has changed. Before each action the lease is checked.
 
+mod applied;
+mod backups;
 mod claims;
+mod error;
 mod node;
 mod objects;
-
-use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
 use kube::ResourceExt;
-use reckon_api::{Reason, v1};
-use reckon_crds::{BackupRunning, EventStoreStatus};
-use reckon_security::authority::AuthorityError;
+use reckon_crds::EventStoreStatus;
 use serde_json::json;
-use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::failpoint;
 use crate::ownership;
-use crate::reconcile::ActionError;
+use crate::reconcile::ActionError as _;
 use crate::requests::{self, Namespaced};
-use crate::store::backups::Work;
 use crate::store::context::{Context, KIND};
-use crate::store::observe::{self, Observation};
+use crate::store::observe::Observation;
 use crate::store::plan::{
-    Action, Duty, Failures, Finding, ManagementMode, Plan, ReplicasPlan, reason, recent_growths,
+    Action, Duty, Failures, Finding, ManagementMode, Plan, ReplicasPlan, recent_growths,
     whole_seconds,
 };
 use crate::store::report::{self, complete_remediation};
-use crate::store::resources::{self, ANNOTATION_CLUSTER_ID, FINALIZER, LABEL_ROLE};
+use crate::store::resources::{ANNOTATION_CLUSTER_ID, FINALIZER, LABEL_ROLE};
 use crate::store::security;
 
+pub use applied::Applied;
+use backups::{handle_backup_action, unsupported};
+pub use error::Error;
+pub(super) use error::with_action_name;
 use objects::{apply_objects, delete_owned, shape_read_replicas};
-
-/// Objects are read again after this time, to revert changes by other clients.
-const REAPPLY_AFTER: Duration = Duration::from_mins(1);
-
-/// Why an action failed.
-#[derive(Debug, thiserror::Error)]
-pub enum Error {
-    /// The API server refused or did not answer.
-    #[error("{action}: {source}")]
-    Kubernetes { action: &'static str, source: observe::Error },
-    /// The namespace of the store is being deleted.
-    #[error(
-        "{action}: the namespace of this store is being deleted, so the API server accepts no new \
-         objects in it"
-    )]
-    NamespaceDeleted { action: &'static str },
-    /// The node refused or did not answer.
-    #[error("{action}: {} ({})", source.message(), Reason::of(source).map_or("no reason", Reason::as_str))]
-    Node { action: &'static str, source: Box<tonic::Status> },
-    /// The pod of the node does not exist or is not running.
-    #[error("{action}: the pod does not exist or is not running, so its node cannot be called")]
-    NoNode { action: &'static str },
-    /// This replica does not hold the lease.
-    #[error("this replica of the operator does not hold the lease")]
-    NotLeading,
-    /// The objects cannot be built from the specification.
-    #[error(transparent)]
-    Objects(#[from] resources::Error),
-    /// A certificate cannot be created.
-    #[error(transparent)]
-    Certificate(#[from] AuthorityError),
-    /// An object with a name that the store needs belongs to another owner.
-    #[error(transparent)]
-    Foreign(#[from] ownership::Foreign),
-}
-
-impl Error {
-    /// The reason in the store's conditions.
-    pub const fn reason(&self) -> &'static str {
-        match self {
-            Self::Foreign(_) => reason::NAME_TAKEN,
-            Self::NamespaceDeleted { .. } => reason::NAMESPACE_DELETING,
-            _ => reason::RECONCILE_FAILED,
-        }
-    }
-}
-
-impl ActionError for Error {
-    fn retryable(&self) -> bool {
-        match self {
-            Self::Kubernetes {
-                source: observe::Error::Kubernetes(kube::Error::Api(status)),
-                ..
-            } => !status.is_forbidden() && !status.is_invalid(),
-            // Kubernetes deletes the store together with its namespace.
-            Self::Kubernetes { .. }
-            | Self::NamespaceDeleted { .. }
-            | Self::NoNode { .. }
-            | Self::NotLeading => true,
-            // Most refusals depend on the state of the node, which may change.
-            Self::Node { source, .. } => {
-                let reason = Reason::of(source);
-                !matches!(reason, Some(Reason::Fenced | Reason::Damaged | Reason::FeatureLevel))
-            }
-            Self::Objects(_) | Self::Certificate(_) | Self::Foreign(_) => false,
-        }
-    }
-
-    fn conflict(&self) -> bool {
-        match self {
-            Self::Kubernetes {
-                source: observe::Error::Kubernetes(kube::Error::Api(status)),
-                ..
-            } => status.is_conflict() || status.is_not_found(),
-            Self::Node { source, .. } => Reason::of(source) == Some(Reason::MembershipChanged),
-            Self::NoNode { .. } | Self::NotLeading => true,
-            Self::Kubernetes { .. }
-            | Self::NamespaceDeleted { .. }
-            | Self::Objects(_)
-            | Self::Certificate(_)
-            | Self::Foreign(_) => false,
-        }
-    }
-}
 
 /// The result of a plan.
 #[derive(Debug, Default)]
@@ -133,42 +48,6 @@ pub struct Done {
     pub gone: bool,
 }
 
-/// The objects that were last applied, with the time, by the UID of their resource. They save requests to the API
-/// server while nothing changes.
-#[derive(Debug)]
-pub struct Applied<O> {
-    objects: Mutex<HashMap<String, (O, Instant)>>,
-}
-
-impl<O> Default for Applied<O> {
-    fn default() -> Self {
-        Self { objects: Mutex::default() }
-    }
-}
-
-impl<O: PartialEq> Applied<O> {
-    /// Removes the entry of a deleted resource.
-    pub fn forget(&self, uid: &str) {
-        self.lock().remove(uid);
-    }
-
-    /// Whether the same objects were applied recently, so that they need not be applied again.
-    pub fn fresh(&self, uid: &str, objects: &O) -> bool {
-        self.lock()
-            .get(uid)
-            .is_some_and(|(applied, when)| applied == objects && when.elapsed() < REAPPLY_AFTER)
-    }
-
-    /// Records objects that were just applied.
-    pub fn note(&self, uid: String, objects: O) {
-        self.lock().insert(uid, (objects, Instant::now()));
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, (O, Instant)>> {
-        self.objects.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// Carries out a plan.
 pub async fn act(context: &Context, seen: &mut Observation, plan: &Plan) -> Result<Done, Error> {
     let mut done = Done::default();
@@ -176,17 +55,18 @@ pub async fn act(context: &Context, seen: &mut Observation, plan: &Plan) -> Resu
     // created together with the objects.
     let desired = &seen.observed.desired;
     let is_managed = desired.finalizer && !ownership::is_deleted(&seen.store);
-    if is_managed && desired.mode != ManagementMode::Paused {
-        Box::pin(claims::annotate(context, seen)).await;
-        Box::pin(annotate_store(context, seen)).await;
-    }
     let mut failed = Failed::default();
+    if is_managed && desired.mode != ManagementMode::Paused {
+        failed.note(Duty::ClaimMetadata, Box::pin(claims::update_metadata(context, seen)).await)?;
+        Box::pin(annotate_store(context, seen)).await;
+        Box::pin(annotate_inherited_pods(context, seen)).await;
+    }
     if is_managed && seen.observed.set.is_some() {
         failed.note(Duty::Certificates, secure(context, seen).await)?;
     }
     // New pods cannot start without their Secret.
-    let has_files =
-        failed.first.is_none() || seen.observed.status.security.as_ref().is_some_and(|it| it.tls);
+    let has_files = !failed.duties.has(Duty::Certificates)
+        || seen.observed.status.security.as_ref().is_some_and(|it| it.tls);
     if let Some(shape) = plan.shape.filter(|_| has_files) {
         done.reshaped = match Box::pin(apply_objects(context, seen, shape)).await {
             // The pods of a new store may belong to the owner of a taken name.
@@ -377,10 +257,10 @@ async fn carry_out_action(
         Action::DeleteClaim { claim, uid } => {
             delete::<PersistentVolumeClaim>(context, seen, name, claim, Some(uid)).await
         }
-        Action::ReplaceSet { uid } => {
-            let (set, namespace) = (seen.store.name_any(), namespace(seen));
+        Action::ReplaceSet { name: set, uid } => {
+            let namespace = namespace(seen);
             let left =
-                requests::delete_and_orphan::<StatefulSet>(&context.client, &namespace, &set, uid);
+                requests::delete_and_orphan::<StatefulSet>(&context.client, &namespace, set, uid);
             with_action_name(name, left.await)
         }
         Action::DeleteSet => {
@@ -414,84 +294,6 @@ async fn set_retention(
     send_to_node(context, seen, action).await
 }
 
-/// Starts a backup or restore job of a node, or records its result.
-async fn handle_backup_action(
-    context: &Context,
-    seen: &mut Observation,
-    action: &Action,
-) -> Result<(), Error> {
-    let name = action.name();
-    match action {
-        Action::Restore { pod, cluster_id, volume_id, from } => {
-            let (cluster_id, volume_id) = (cluster_id.clone(), volume_id.clone());
-            begin_job(
-                context,
-                seen,
-                name,
-                pod,
-                Work::Restore { from: from.clone(), cluster_id, volume_id },
-            )
-        }
-        Action::Follow { pod, cluster_id, volume_id, from } => {
-            let request = v1::FollowBackupsRequest {
-                url: from.url.clone(),
-                from_cluster_id: from.cluster_id.clone().unwrap_or_default(),
-                cluster_id: cluster_id.clone(),
-                volume_id: volume_id.clone(),
-            };
-            begin_job(context, seen, name, pod, Work::Follow(request))
-        }
-        Action::LookUpBackups { pod, url } => {
-            begin_job(context, seen, name, pod, Work::LookUp { url: url.clone() })
-        }
-        Action::BackUp { pod, url, keep, window } => {
-            let running =
-                BackupRunning { pod: pod.clone(), started_at: whole_seconds(seen.observed.now) };
-            record_fact(context, seen, name, |status| {
-                status.backup.get_or_insert_default().running = Some(running);
-            })
-            .await?;
-            begin_job(
-                context,
-                seen,
-                name,
-                pod,
-                Work::BackUp { url: url.clone(), keep: keep.clone(), window: *window },
-            )
-        }
-        Action::RecordBackup { status: backup, outcome } => {
-            let backup = Some(backup.clone());
-            record_fact(context, seen, name, |status| status.backup = backup).await?;
-            context.jobs.forget(&uid(seen));
-            context.metrics.backed_up(outcome.name());
-            Ok(())
-        }
-        Action::ForgetJob => {
-            context.jobs.forget(&uid(seen));
-            Ok(())
-        }
-        _ => Err(Error::Node { action: name, source: Box::new(unsupported(action)) }),
-    }
-}
-
-/// The error for an action that [`carry_out_action`] passed to the wrong function.
-fn unsupported(action: &Action) -> tonic::Status {
-    tonic::Status::unimplemented(format!("{} is not supported here", action.name()))
-}
-
-/// Starts a job of a node and returns without waiting for it.
-fn begin_job(
-    context: &Context,
-    seen: &Observation,
-    action: &'static str,
-    pod: &str,
-    work: Work,
-) -> Result<(), Error> {
-    let address = seen.address(pod).ok_or(Error::NoNode { action })?;
-    context.jobs.begin(&uid(seen), pod, context.nodes.channel(address), work);
-    Ok(())
-}
-
 /// Changes a recorded fact in the status, if the store has not changed since it was observed.
 async fn record_fact(
     context: &Context,
@@ -521,6 +323,17 @@ async fn annotate_store(context: &Context, seen: &mut Observation) {
     match merge(context, seen, "Annotate", &name, patch).await {
         Ok(store) => seen.store = store,
         Err(error) => warn!(%error, store = name, "a store could not be annotated"),
+    }
+}
+
+/// Gives the pods of an earlier operator their revision. A failure delays no other work.
+async fn annotate_inherited_pods(context: &Context, seen: &Observation) {
+    for metadata in seen.inherited_pods.iter().filter(|_| context.leadership.holds()) {
+        let name = metadata.name.as_deref().unwrap_or_default();
+        let patch = json!({ "metadata": metadata });
+        if let Err(error) = merge::<Pod>(context, seen, "Annotate", name, patch).await {
+            warn!(%error, pod = name, "a pod could not be annotated");
+        }
     }
 }
 
@@ -565,42 +378,4 @@ fn uid(seen: &Observation) -> String {
 
 fn namespace(seen: &Observation) -> String {
     seen.store.namespace().unwrap_or_default()
-}
-
-/// Adds the name of the failed action to an error of the API server.
-pub(super) fn with_action_name<T>(
-    action: &'static str,
-    outcome: Result<T, observe::Error>,
-) -> Result<T, Error> {
-    outcome.map_err(|source| {
-        if source.of_deleted_namespace() {
-            Error::NamespaceDeleted { action }
-        } else {
-            Error::Kubernetes { action, source }
-        }
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn deleted_namespace_has_its_own_reason() {
-        let refusal = |cause: &str| {
-            let status = serde_json::from_value(json!({
-                "status": "Failure", "code": 403, "reason": "Forbidden",
-                "message": "services \"orders\" is forbidden: unable to create new content",
-                "details": { "causes": [{ "reason": cause, "field": "metadata.namespace" }] },
-            }));
-            let source = kube::Error::Api(status.expect("a status"));
-            with_action_name::<()>("Apply", Err(source.into())).expect_err("a refusal")
-        };
-        let deleted = refusal("NamespaceTerminating");
-        assert_eq!(deleted.reason(), reason::NAMESPACE_DELETING);
-        assert!(deleted.retryable(), "no person needs to act");
-        assert!(deleted.to_string().contains("is being deleted"), "{deleted}");
-        assert_eq!(refusal("Another").reason(), reason::RECONCILE_FAILED);
-        assert!(refusal("Another").to_string().ends_with("unable to create new content"));
-    }
 }

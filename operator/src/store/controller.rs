@@ -202,9 +202,7 @@ pub async fn run(
             Ok(store) => Some(store.status.as_ref()?.conditions.as_slice()),
             Err(_) => Some(of_unreadable.as_slice()),
         });
-        count_conditions(&COUNTED_CONDITIONS, &conditions, |name, status, count| {
-            context.metrics.set_stores(name, status, count);
-        });
+        count_conditions(&COUNTED_CONDITIONS, &conditions)
     };
     context.reconciles.drive(namespace, known, reconciles, synced, count).await;
 }

@@ -22,7 +22,7 @@ use crate::store::act;
 use crate::store::context::Context;
 use crate::store::observe::Observation;
 use crate::store::plan::{
-    Action, ClaimView, Member, Observed, Outcome, Plan, Verdict, event_time, reason,
+    Action, ClaimView, Member, Observed, Outcome, Plan, Verdict, event_time, reason, record_moves,
     standby_status, whole_seconds,
 };
 use crate::store::resources::{quantity, selector_text, wanted_size};
@@ -171,19 +171,13 @@ fn storage(observed: &Observed, store: &EventStore) -> StorageStatus {
     let latch = store.status.as_ref().and_then(|status| status.storage.clone()).unwrap_or_default();
     let used = |claim: &&ClaimView| claim.ordinal < observed.desired.replicas;
     let sizes = observed.claims.iter().filter(used).map(|claim| claim.capacity_bytes);
-    let requests = observed.claims.iter().filter(used).map(|claim| claim.requested_bytes);
-    let accepted_size = match requests.min() {
-        Some(bytes) if bytes >= observed.desired.storage_bytes => {
-            Some(observed.desired.storage_size.clone())
-        }
-        smallest => latch.accepted_size.clone().or_else(|| smallest.map(quantity)),
-    };
-    StorageStatus {
+    let mut status = StorageStatus {
         size: Some(wanted_size(store)),
-        accepted_size,
         capacity: sizes.min().filter(|bytes| *bytes > 0).map(quantity),
         ..latch
-    }
+    };
+    record_moves(observed, &mut status);
+    status
 }
 
 /// The store's latest known position. It changes with every event, so it is updated at most once per

@@ -74,7 +74,9 @@ pub fn is_needed(has_turn: bool, observed: &Observed, verdict: &Verdict) -> bool
         |pod: &&PodView| pod.ready || pod.node.as_ref().is_some_and(|it| it.standby.is_some());
     let ready = observed.pods.iter().filter(|pod| !pod.deleting).filter(is_up).count();
     let is_complete = !follows && i32::try_from(ready).is_ok_and(|ready| ready >= replicas);
-    let is_paused = verdict.outcome == Outcome::Paused;
+    // A refusal says nothing about the image, so it must not hold up other stores.
+    let is_paused =
+        verdict.outcome == Outcome::Paused || verdict.reason == reason::REPLACEMENT_REFUSED;
     observed.desired.image_of_operator && !is_complete && !is_paused
 }
 

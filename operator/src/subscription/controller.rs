@@ -227,9 +227,7 @@ pub async fn run(watching: Client, namespace: Option<&str>, context: Arc<Context
             Ok(one) => Some(one.status.as_ref()?.conditions.as_slice()),
             Err(_) => Some(of_unreadable.as_slice()),
         });
-        count_conditions(&COUNTED_CONDITIONS, &conditions, |name, status, count| {
-            context.operator.metrics.set_subscriptions(name, status, count);
-        });
+        count_conditions(&COUNTED_CONDITIONS, &conditions)
     };
     let cache = Arc::new(known.clone());
     let synced = || context.operator.subscriptions.register(namespace, &cache);

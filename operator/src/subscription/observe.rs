@@ -223,9 +223,12 @@ fn sink_view(deployment: &Deployment, subscription: &Subscription) -> SinkView {
     let status = deployment.status.clone().unwrap_or_default();
     let newest = status.observed_generation == deployment.metadata.generation;
     let updated = count(status.updated_replicas);
-    let stuck = status.conditions.iter().flatten().find(|condition| {
-        newest && condition.type_ == "Progressing" && condition.status == "False"
+    let problems = status.conditions.iter().flatten().filter(|condition| {
+        // A refused pod shows at once, and a rollout without progress after ten minutes.
+        let state = (condition.type_.as_str(), condition.status.as_str());
+        newest && matches!(state, ("ReplicaFailure", "True") | ("Progressing", "False"))
     });
+    let stuck = problems.max_by_key(|condition| condition.type_ == "ReplicaFailure");
     SinkView {
         ours: is_own(deployment, subscription),
         deleting: deployment.metadata.deletion_timestamp.is_some(),

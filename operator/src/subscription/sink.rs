@@ -16,13 +16,13 @@ use k8s_openapi::api::core::v1::{
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta};
 use kube::{Resource, ResourceExt};
-use reckon_crds::{EventStore, SecurityStatus, Subscription, TrustedCertificates};
+use reckon_crds::{EventStore, PodMetadata, SecurityStatus, Subscription, TrustedCertificates};
 
 pub use self::destination::Destination;
 use super::definition;
 use crate::store::resources::{
-    ANNOTATION_CONFIGURATION, FIELD_MANAGER, LABEL_MANAGED_BY, PORT_CLIENT, PORT_HTTP, PodDefaults,
-    digest, monitoring, pod,
+    ANNOTATION_CONFIGURATION, FIELD_MANAGER, LABEL_MANAGED_BY, LABEL_STORE, PORT_CLIENT, PORT_HTTP,
+    PodDefaults, digest, monitoring, pod, scheduling,
 };
 
 /// The label with the subscription of an object. Sink pods must not have the label of the store, which selects the
@@ -73,8 +73,13 @@ pub fn deployment(inputs: Inputs<'_>) -> Deployment {
     let subscription = inputs.subscription;
     let labels = labels(&subscription.name_any());
     let metadata = metadata(subscription);
-    let of_all = metadata.labels.clone();
-    let mut annotations = BTreeMap::from([
+    let PodMetadata { labels: mut pod_labels, mut annotations } =
+        inputs.destination.pod_metadata().clone();
+    // With the label of a store, a pod would count as one of its members.
+    pod_labels.retain(|key, _| key != LABEL_STORE);
+    pod_labels.extend(metadata.labels.clone().unwrap_or_default());
+    let placed = inputs.destination.scheduling().map(|it| scheduling::pod(it, &labels));
+    annotations.extend([
         (ANNOTATION_CONFIGURATION.to_owned(), inputs.destination.configuration()),
         (ANNOTATION_SECRETS.to_owned(), inputs.secrets_digest.to_owned()),
     ]);
@@ -96,7 +101,7 @@ pub fn deployment(inputs: Inputs<'_>) -> Deployment {
             selector: LabelSelector { match_labels: Some(labels), ..LabelSelector::default() },
             template: PodTemplateSpec {
                 metadata: Some(ObjectMeta {
-                    labels: of_all,
+                    labels: Some(pod_labels),
                     annotations: Some(annotations),
                     ..ObjectMeta::default()
                 }),
@@ -113,7 +118,7 @@ pub fn deployment(inputs: Inputs<'_>) -> Deployment {
                         .store
                         .and_then(|store| pod::pull_secrets(&store.spec.image_pull_secrets)),
                     volumes: Some(volumes).filter(|list| !list.is_empty()),
-                    ..PodSpec::default()
+                    ..placed.unwrap_or_default()
                 }),
             },
             ..DeploymentSpec::default()

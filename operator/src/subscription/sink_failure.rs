@@ -8,6 +8,7 @@ use reckon_crds::Subscription;
 use super::sink::{self, Destination, LABEL_SUBSCRIPTION};
 use crate::requests::api;
 use crate::requests::{Error, bounded};
+use crate::start_problem;
 use crate::store::resources::ANNOTATION_CONFIGURATION;
 
 /// What the command line prints before its final error, at the beginning of a line.
@@ -25,7 +26,7 @@ pub struct SinkFailure {
     pub gone: bool,
 }
 
-/// The error with which a pod of the sink last exited, if the pod is not ready again.
+/// The error with which a pod of the sink last exited, if the pod is not ready again; or else why a pod does not start.
 pub async fn sink_failure(
     client: &Client,
     subscription: &Subscription,
@@ -38,7 +39,13 @@ pub async fn sink_failure(
     let configuration = destination.configuration();
     let failures = pods.iter().filter_map(|pod| exit_error(pod, &configuration));
     // Other pods may not have sent a request to the endpoint yet.
-    Ok(failures.max_by_key(|failure| failure.gone))
+    let unstarted = || {
+        let problem = pods.iter().find_map(|pod| start_problem::describe(pod, sink::CONTAINER))?;
+        let message =
+            format!("A pod of the sink does not start: {}.", problem.trim_end_matches('.'));
+        Some(SinkFailure { message, gone: false })
+    };
+    Ok(failures.max_by_key(|failure| failure.gone).or_else(unstarted))
 }
 
 /// The error with which a pod exited. It concerns the current endpoint only if the pod has this configuration.

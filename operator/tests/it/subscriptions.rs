@@ -180,15 +180,7 @@ impl Cluster {
 
     /// Simulates the rollout of the sink's deployment.
     fn roll_out(&self) {
-        self.server.change(DEPLOYMENT, |deployment| {
-            let replicas = deployment["spec"]["replicas"].clone();
-            deployment["status"] = json!({
-                "observedGeneration": deployment["metadata"]["generation"],
-                "replicas": replicas,
-                "updatedReplicas": replicas,
-                "availableReplicas": replicas,
-            });
-        });
+        self.server.roll_out_deployments("shop");
     }
 }
 

@@ -130,7 +130,7 @@ async fn views_behind_functions_and_first_fills_are_named() {
 }
 
 #[tokio::test]
-async fn refresh_beside_that_of_its_source_is_too_early() {
+async fn refresh_beside_its_source_is_too_early() {
     let Some(fixture) = start_filled().await else { return };
     let database = &fixture.database;
     database
@@ -159,7 +159,7 @@ async fn refresh_beside_that_of_its_source_is_too_early() {
 }
 
 #[tokio::test]
-async fn data_is_kept_unless_no_trigger_can_read_it() {
+async fn data_is_kept_while_triggers_can_read() {
     let Some(fixture) = Fixture::start(1, "SELECT 1").await else { return };
     fixture.catch_up("all").await.unwrap();
     let database = &fixture.database;

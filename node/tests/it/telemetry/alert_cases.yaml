@@ -47,3 +47,12 @@ tests:
           - {labels: '{store="behind"}', value: 1}
           - {labels: '{store="silent"}', value: 1}
           - {labels: '{store="without-key"}', value: 1}
+  - interval: 1m
+    input_series:
+      - {series: 'reckon_operator_unreconciled_seconds{kind="EventStore"}', values: 0+60x8}
+      - {series: 'reckon_operator_unreconciled_seconds{kind="Subscription"}', values: 0 60 120 0 5 0 0 0 0}
+    promql_expr_test:
+      - expr: count by (kind) (ALERTS{alertname="ReckonOperatorNotReconciling", alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{kind="EventStore"}', value: 1}

@@ -82,8 +82,8 @@ pub(super) async fn shape_read_replicas(
     shape: ReplicaShape,
 ) -> Result<(), Error> {
     let view = &seen.observed.read_replicas;
-    let (replicas, wanted) = match (shape, &seen.store.spec.read_replicas) {
-        (ReplicaShape::Pods(replicas), Some(wanted)) => (replicas, wanted),
+    let replicas = match (shape, &seen.store.spec.read_replicas) {
+        (ReplicaShape::Pods(replicas), Some(_)) => replicas,
         (ReplicaShape::Deleted, _) => {
             return delete_read_replicas(context, seen, APPLY).await;
         }
@@ -92,7 +92,7 @@ pub(super) async fn shape_read_replicas(
     let size = wanted_size(&seen.store);
     let inputs = inputs(context, seen, Shape { replicas, available_min: 0 }, &size);
     let inputs = Inputs { claim_template: seen.replica_claim_template.as_ref(), ..inputs };
-    let objects = ReplicaObjects::build(inputs, wanted)?;
+    let objects = ReplicaObjects::build(inputs)?;
     let exists = view.set.as_ref().is_some_and(|set| set.replicas == replicas);
     if exists && context.applied_replicas.fresh(&uid(seen), &objects) {
         return Ok(());
@@ -135,7 +135,8 @@ fn inputs<'a>(
         pods: &context.pods,
         claim_template: seen.claim_template.as_ref(),
         volume_size,
-        credentials: seen.credentials.as_deref(),
+        credentials: seen.secrets.backup_uid.as_deref(),
+        secrets: &seen.secrets.digests,
         lacks_backup_claim: lacks_backup_claim(seen),
         lacks_archive_objects: seen
             .observed

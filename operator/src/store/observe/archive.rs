@@ -33,7 +33,5 @@ pub(super) async fn observe(
 }
 
 fn has_url(pod: &Pod, url: &str) -> bool {
-    let containers = pod::node(pod.spec.as_ref()).into_iter();
-    let mut variables = containers.flat_map(|container| container.env.iter().flatten());
-    variables.any(|it| it.name == ARCHIVE_URL_VARIABLE && it.value.as_deref() == Some(url))
+    pod::variable(pod.spec.as_ref(), ARCHIVE_URL_VARIABLE) == Some(url)
 }

@@ -10,12 +10,12 @@ use reckon_api::v1;
 use reckon_crds::EventStore;
 use reckon_crds::pods::{LABEL_COMPONENT, read_replica_labels};
 
-use super::views::{claim_template, node_view, pod_view, set_view};
+use super::views::{node_view, pod_view, set_view};
 use super::{Error, address, bounded, volumes};
 use crate::nodes::{Address, Credentials};
 use crate::store::context::Context;
 use crate::store::plan::ReplicasView;
-use crate::store::resources::{ClaimTemplate, Names};
+use crate::store::resources::Names;
 use crate::{ownership, requests};
 
 /// The observation of the read replicas.
@@ -25,7 +25,7 @@ pub(super) struct Seen {
     pub addresses: Vec<Address>,
     /// The answers of the nodes at `addresses`.
     pub answers: Vec<Option<v1::StatusResponse>>,
-    pub claim_template: Option<ClaimTemplate>,
+    pub set: Option<StatefulSet>,
 }
 
 /// Takes the pods of read replicas from those of all members.
@@ -69,5 +69,5 @@ pub(super) async fn observe(
         claims: claims.iter().filter_map(|claim| volumes::claim_view(&name, claim)).collect(),
         name,
     };
-    Ok(Seen { view, addresses, answers, claim_template: set.as_ref().and_then(claim_template) })
+    Ok(Seen { view, addresses, answers, set })
 }

@@ -10,14 +10,20 @@ use reckon_crds::EventStore;
 use reckon_crds::pods::NODE_CONTAINER;
 
 use super::{is_ready, retention};
-use crate::ownership;
 use crate::store::plan::{
     AutoGrow, BackupWanted, Desired, DiskView, FenceView, GrowthStep, LogId, ManagementMode,
     Member, Membership, NodeView, PodView, SetView, ordinal,
 };
 use crate::store::resources::{
-    ClaimTemplate, FINALIZER, LABEL_ROLE, LABEL_STORE_UID, bytes, had_store, pod, revision,
+    ClaimTemplate, FINALIZER, LABEL_ROLE, bytes, claims, had_store, pod, revision,
 };
+use crate::{ownership, start_problem};
+
+/// The maximum length of the description of a damage.
+const DAMAGE_CHARS_MAX: usize = 160;
+
+/// The parts of a volume that a new member gets too.
+const DATA_PARTS: [&str; 4] = ["log", "records", "runs", "catalogue"];
 
 /// The membership, if it belongs to this store and its leader is known.
 pub(super) fn membership_of_store(
@@ -100,6 +106,7 @@ pub(super) fn node_view(status: &v1::StatusResponse) -> NodeView {
         superseded_by: None,
         format_version: status.format_version,
         disk: disk_view(status),
+        data_bytes: DATA_PARTS.iter().filter_map(|part| status.bytes.get(*part)).sum(),
         continuous_backup: status.continuous_backup.clone(),
         standby: status.standby.clone(),
         replaced: status.replaced,
@@ -131,49 +138,6 @@ fn disk_view(status: &v1::StatusResponse) -> Option<DiskView> {
     (total_bytes > 0).then_some(DiskView { total_bytes, available_bytes })
 }
 
-/// The reasons of waiting containers that are a problem.
-const START_PROBLEMS: [&str; 7] = [
-    "CrashLoopBackOff",
-    "CreateContainerConfigError",
-    "CreateContainerError",
-    "ErrImageNeverPull",
-    "ErrImagePull",
-    "ImagePullBackOff",
-    "InvalidImageName",
-];
-
-/// The maximum length of an explanation.
-const START_PROBLEM_CHARS_MAX: usize = 160;
-
-/// Why a pod does not start, as reported by Kubernetes.
-fn start_problem(pod: &Pod) -> Option<String> {
-    let status = pod.status.as_ref()?;
-    let describe = |reason: &str, message: Option<&String>| {
-        let message: String =
-            message.map_or("", String::as_str).chars().take(START_PROBLEM_CHARS_MAX).collect();
-        if message.is_empty() { reason.to_owned() } else { format!("{reason}: {message}") }
-    };
-    let containers =
-        status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
-    let problems = containers.filter_map(|container| {
-        let waiting = container.state.as_ref()?.waiting.as_ref()?;
-        let reason = waiting.reason.as_deref().filter(|reason| START_PROBLEMS.contains(reason))?;
-        Some((container.name.as_str(), describe(reason, waiting.message.as_ref())))
-    });
-    match problems.min_by_key(|(name, _)| *name != NODE_CONTAINER) {
-        Some((NODE_CONTAINER, problem)) => return Some(problem),
-        Some((name, problem)) => return Some(format!("container {name}: {problem}")),
-        None => {}
-    }
-    let mut conditions = status.conditions.iter().flatten();
-    let unschedulable = conditions.find(|one| {
-        one.type_ == "PodScheduled"
-            && one.status == "False"
-            && one.reason.as_deref() == Some("Unschedulable")
-    })?;
-    Some(describe("Unschedulable", unschedulable.message.as_ref()))
-}
-
 /// A node writes one only if its volume is damaged.
 fn termination_message(pod: &Pod) -> Option<String> {
     let node = pod
@@ -185,7 +149,7 @@ fn termination_message(pod: &Pod) -> Option<String> {
         .find(|it| it.name == NODE_CONTAINER)?;
     let ended = node.state.iter().chain(&node.last_state).find_map(|it| it.terminated.as_ref())?;
     let message = ended.message.as_ref().filter(|_| ended.reason.as_deref() == Some("Error"))?;
-    Some(message.chars().take(START_PROBLEM_CHARS_MAX).collect())
+    Some(message.chars().take(DAMAGE_CHARS_MAX).collect())
 }
 
 pub(super) fn pod_view(
@@ -206,31 +170,29 @@ pub(super) fn pod_view(
         image: pod::node_image(pod.spec.as_ref()),
         orphan: pod.owner_references().is_empty(),
         machine: pod.spec.as_ref().and_then(|spec| spec.node_name.clone()),
-        revision: revision::of_pod(pod, set, revision::restore_to_outgrow(store)),
+        revision: revision::of_pod(pod, set, store),
         role_label: pod.labels().get(LABEL_ROLE).cloned(),
-        start_problem: start_problem(pod),
+        start_problem: start_problem::describe(pod, NODE_CONTAINER),
         damage: termination_message(pod),
+        obstacle: None,
         node,
         name,
     })
 }
 
 pub(super) fn set_view(set: &StatefulSet) -> SetView {
+    let claims = ClaimTemplate::of_set(set);
     SetView {
         replicas: set.spec.as_ref().and_then(|spec| spec.replicas).unwrap_or(1),
         update_revision: revision::newest(set),
         deleting: set.metadata.deletion_timestamp.is_some(),
         uid: set.uid().unwrap_or_default(),
-        claim_bytes: claim_template(set).and_then(|claim| bytes(&claim.size)).unwrap_or(0),
+        claim_bytes: claims.as_ref().and_then(|claim| bytes(&claim.size)).unwrap_or(0),
+        claim_class: claims.as_ref().and_then(|claim| claim.class.clone()),
+        claim_metadata: claims.map(|claim| claim.metadata).unwrap_or_default(),
         image: set.spec.as_ref().and_then(|spec| pod::node_image(spec.template.spec.as_ref())),
         pod_refusal: None,
     }
-}
-
-pub(super) fn claim_template(set: &StatefulSet) -> Option<ClaimTemplate> {
-    let claim = set.spec.as_ref()?.volume_claim_templates.as_ref()?.first()?;
-    let size = claim.spec.as_ref()?.resources.as_ref()?.requests.as_ref()?.get("storage")?.clone();
-    Some(ClaimTemplate { size, store_uid: claim.labels().get(LABEL_STORE_UID).cloned() })
 }
 
 /// The objects in `spec.backup` that pods cannot use, by name.
@@ -261,6 +223,8 @@ pub(super) fn desired(store: &EventStore, node_image: &str, missing: MissingForB
         reclaim_policy: storage.reclaim_policy,
         storage_bytes: bytes(&storage.size).unwrap_or(0),
         storage_size: storage.size.clone(),
+        storage_class: storage.storage_class_name.clone(),
+        claim_metadata: claims::wanted_metadata(store),
         auto_grow: storage.auto_grow.as_ref().and_then(auto_grow),
         image: store.spec.image.clone().unwrap_or_else(|| node_image.to_owned()),
         image_of_operator: store.spec.image.is_none(),
@@ -272,6 +236,7 @@ pub(super) fn desired(store: &EventStore, node_image: &str, missing: MissingForB
             keep: backup.keep.clone(),
             window: backup.continuous.as_ref().map(|continuous| continuous.window.into()),
             suspend: backup.suspend,
+            request: backup.request.clone(),
             missing_secret: missing.secret,
             missing_claim: missing.claim,
         }),

@@ -80,6 +80,7 @@ pub(super) fn claim_view(store: &str, claim: &PersistentVolumeClaim) -> Option<C
         had_store: had_store(&claim.metadata),
         requested_bytes: requested.and_then(bytes).unwrap_or(0),
         capacity_bytes: capacity.and_then(bytes).unwrap_or(0),
+        class: claim.spec.as_ref().and_then(|spec| spec.storage_class_name.clone()),
         resize: resize_state(claim),
         expandable: None,
         pending: pending_state(claim, &Classes::new()),

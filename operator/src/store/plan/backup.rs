@@ -9,13 +9,13 @@ use reckon_crds::{
     BackupFailure, BackupMade, BackupStatus, Consistency, ContinuousBackupStatus, parse_duration,
 };
 
-use super::continuous_backup;
 use super::verdict::{Finding, reason};
 use super::whole_seconds;
 use super::{
     Action, BackupOutcome, BackupWanted, Ended, Job, JobKind, ManagementMode, Observed, Plan,
     PodView,
 };
+use super::{continuous_backup, restart};
 
 /// The backoff after the first failure. It doubles with each further failure.
 pub const BACKOFF_MIN: SignedDuration = SignedDuration::from_mins(1);
@@ -137,7 +137,7 @@ impl BackupPlanner<'_> {
             self.wanted.missing_secret.is_some() || self.wanted.missing_claim.is_some();
         // The leader has the lock of the location then.
         let is_taken = continuous_backup::reported(observed).is_some_and(|it| it.makes_backup);
-        let is_blocked = self.wanted.suspend || is_incomplete || is_taken;
+        let is_blocked = self.is_suspended() || is_incomplete || is_taken;
         if is_blocked || split || observed.desired.mode != ManagementMode::Full {
             return None;
         }
@@ -158,25 +158,43 @@ impl BackupPlanner<'_> {
         })
     }
 
+    /// The request for which no backup is complete.
+    fn open_request(&self) -> Option<&String> {
+        self.wanted.request.as_ref().filter(|request| self.status.request.as_ref() != Some(request))
+    }
+
+    fn is_suspended(&self) -> bool {
+        self.wanted.suspend && self.open_request().is_none()
+    }
+
+    /// The last failure, unless a new request has followed it.
+    fn last_failure(&self) -> Option<&BackupFailure> {
+        let failure = self.status.last_failure.as_ref();
+        failure
+            .filter(|it| self.open_request().is_none_or(|open| it.request.as_ref() == Some(open)))
+    }
+
     /// Whether the existing backups must be listed first: they never were, or a backup was running that this process
     /// did not start.
     fn needs_lookup(&self) -> bool {
         self.status.url.is_none() || self.status.running.is_some()
     }
 
-    /// When the next backup is due. `None`: immediately, because there is none yet. After a failure: after the backoff,
+    /// When the next backup is due. `None`: immediately, because there is none yet or one is requested. After a failure: after the backoff,
     /// or at the next scheduled time if that is earlier.
     fn due_at(&self) -> Result<Option<Timestamp>, String> {
         let schedule = &self.wanted.schedule;
-        Ok(match (&self.status.last_failure, &self.status.last_success) {
+        Ok(match (self.last_failure(), &self.status.last_success) {
             (Some(failure), _) => {
                 let attempts = u32::try_from(failure.attempts).unwrap_or(1);
                 let again_at = failure.time.0.saturating_add(backoff(attempts));
                 let again_at = again_at.unwrap_or(Timestamp::MAX);
                 Some(again_at.min(next_scheduled_time(schedule, failure.time.0)?))
             }
-            (None, Some(made)) => Some(next_scheduled_time(schedule, made.time.0)?),
-            (None, None) => next_scheduled_time(schedule, self.observed.now).map(|_| None)?,
+            (None, Some(made)) if self.open_request().is_none() => {
+                Some(next_scheduled_time(schedule, made.time.0)?)
+            }
+            (None, _) => next_scheduled_time(schedule, self.observed.now).map(|_| None)?,
         })
     }
 
@@ -186,16 +204,25 @@ impl BackupPlanner<'_> {
         let observed = self.observed;
         let membership = observed.membership.as_ref()?;
         let changing = plan.operation.as_ref().and_then(|operation| operation.pod.as_deref());
+        // A restart that does not happen must not stop the backups of a sole voter.
+        let is_stuck = plan.operation.as_ref().is_some_and(|it| it.deadline.0 < observed.now);
         let is_restarting = |pod: &PodView| {
             let mut actions = plan.actions.iter();
-            changing == Some(pod.name.as_str())
-                || actions.any(|it| matches!(it, Action::RestartPod { uid, .. } if *uid == pod.uid))
+            let is_planned = changing == Some(pod.name.as_str())
+                || actions
+                    .any(|it| matches!(it, Action::RestartPod { uid, .. } if *uid == pod.uid));
+            is_planned && !is_stuck
         };
         let able = membership.voters().filter(|member| observed.is_up(membership, member));
         let able = able.filter_map(|member| Some((member, observed.pod_of(member.node_id)?)));
-        let (leaders, followers): (Vec<_>, Vec<_>) = able
-            .filter(|(_, pod)| !is_restarting(pod))
-            .partition(|(member, _)| member.node_id == membership.leader_id);
+        let mut able: Vec<_> = able.filter(|(_, pod)| !is_restarting(pod)).collect();
+        // An outdated pod may have old keys. But a kept one can do more than its replacement.
+        let is_fit = |pod: &PodView| pod.obstacle.is_some() || !restart::is_outdated(observed, pod);
+        if able.iter().any(|(_, pod)| is_fit(pod)) {
+            able.retain(|(_, pod)| is_fit(pod));
+        }
+        let (leaders, followers): (Vec<_>, Vec<_>) =
+            able.into_iter().partition(|(member, _)| member.node_id == membership.leader_id);
         let failures = self.status.last_failure.as_ref().map_or(0, |failure| failure.attempts);
         let turn = usize::try_from(failures).unwrap_or(0);
         let follower = followers.get(turn.checked_rem(followers.len()).unwrap_or(0));
@@ -205,11 +232,16 @@ impl BackupPlanner<'_> {
     /// Records the result of a job.
     fn record_result(&self, job: &Job, ended: &Ended) -> Action {
         let before = &self.status;
+        let request = match job.kind {
+            JobKind::BackUp => before.running.as_ref().and_then(|running| running.request.clone()),
+            JobKind::LookUp | JobKind::Restore => self.wanted.request.clone(),
+        };
         let failed = |message: &str| BackupFailure {
             time: whole_seconds(ended.at),
             url: self.wanted.url.clone(),
             message: message.to_owned(),
             attempts: before.last_failure.as_ref().map_or(0, |it| it.attempts).saturating_add(1),
+            request: request.clone(),
         };
         let (status, outcome) = match (&ended.outcome, job.kind) {
             (Ok(newest), kind) => {
@@ -223,6 +255,8 @@ impl BackupPlanner<'_> {
                 let status = BackupStatus {
                     url: Some(self.wanted.url.clone()),
                     last_success: made,
+                    // A backup that was only found may have begun before the request.
+                    request: if begun { request.clone() } else { before.request.clone() },
                     continuous: before.continuous.clone(),
                     ..BackupStatus::default()
                 };
@@ -242,7 +276,7 @@ impl BackupPlanner<'_> {
 
     fn backups(&self) -> Backups {
         let due_at = self.due_at();
-        let next_at = due_at.clone().ok().flatten().filter(|_| !self.wanted.suspend);
+        let next_at = due_at.clone().ok().flatten().filter(|_| !self.is_suspended());
         let mut backups = Backups { finding: self.finding(&due_at), next_at, continuous: None };
         if self.wanted.window.is_some() {
             backups.continuous =
@@ -268,7 +302,7 @@ impl BackupPlanner<'_> {
                 return found(Some(false), reason::SCHEDULE_INVALID, message);
             }
         };
-        if self.wanted.suspend {
+        if self.is_suspended() {
             let message = "spec.backup.suspend is set: no backup is started.".to_owned();
             return found(None, reason::BACKUPS_SUSPENDED, message);
         }
@@ -287,13 +321,26 @@ impl BackupPlanner<'_> {
             );
             return found(Some(false), reason::BACKUP_VOLUME_MISSING, message);
         }
-        if let Some(failure) = &self.status.last_failure {
+        if let Some(failure) = self.last_failure() {
             let tries = match failure.attempts {
                 1 => "The last backup attempt".to_owned(),
                 attempts => format!("The last {attempts} backup attempts"),
             };
             let message = format!("{tries} failed: {}", failure.message);
             return found(Some(false), reason::BACKUP_FAILED, message);
+        }
+        if let Some(request) = self.open_request() {
+            let when = match self.observed.desired.mode {
+                ManagementMode::Full => "is not complete yet",
+                ManagementMode::Paused | ManagementMode::Hibernation => {
+                    "waits until the store resumes"
+                }
+            };
+            return found(
+                None,
+                reason::BACKUP_REQUESTED,
+                format!("The backup for request {request} {when}."),
+            );
         }
         let Some(made) = &self.status.last_success else {
             let message = "No backup has been made yet.".to_owned();

@@ -5,6 +5,8 @@ use super::{Action, Observed};
 /// A part of the operator's work for a store, whose actions depend on their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Duty {
+    /// Applies the labels and annotations of the claims.
+    ClaimMetadata,
     Certificates,
     /// Applies the `StatefulSet` and the objects around it.
     Objects,
@@ -25,6 +27,10 @@ impl Failures {
         self.0.push(duty);
     }
 
+    pub fn has(&self, duty: Duty) -> bool {
+        self.0.contains(&duty)
+    }
+
     /// Whether an action may still be carried out.
     pub fn allow(&self, action: &Action, observed: &Observed) -> bool {
         match action {
@@ -32,12 +38,11 @@ impl Failures {
             Action::ReplaceSet { .. } | Action::RaiseFeatureLevel { .. } => self.0.is_empty(),
             // Its successor would get an outdated template, or not be created.
             Action::RestartPod { pod, .. }
-                if self.0.contains(&Duty::Objects)
-                    && observed.pod(pod).is_some_and(|it| it.ready) =>
+                if self.has(Duty::Objects) && observed.pod(pod).is_some_and(|it| it.ready) =>
             {
                 false
             }
-            _ => !self.0.contains(&action.duty()),
+            _ => !self.has(action.duty()),
         }
     }
 }

@@ -159,6 +159,11 @@ fn restore(
             (backup::backoff(job.attempts), verdict)
         }
     };
+    // A person may have corrected the credentials. The new pod has the same volume.
+    let outdated = observed.pod(&intent.pod).filter(|pod| restart::is_outdated(observed, pod));
+    if let Some(pod) = outdated.filter(|_| outcome.is_err()) {
+        return (Some(Action::RestartPod { pod: pod.name.clone(), uid: pod.uid.clone() }), verdict);
+    }
     let again = observed.now.duration_since(*at) >= wait;
     (again.then(begin), verdict)
 }

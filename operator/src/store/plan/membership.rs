@@ -12,8 +12,8 @@ use reckon_crds::{Consistency, Operation, OperationKind, ReclaimPolicy};
 use super::formation::several_stores_verdict;
 use super::verdict::{Outcome, Verdict, reason};
 use super::{
-    Action, Member, Membership, Observed, Plan, PodView, Shape, quorum, remediation, restart,
-    whole_seconds,
+    Action, Member, Membership, Observed, Plan, PodView, Shape, moves, quorum, remediation,
+    restart, whole_seconds,
 };
 
 /// How long an operation may take before the store is reported as stalled. The operation continues nevertheless.
@@ -95,7 +95,7 @@ fn target_voters(observed: &Observed, membership: &Membership) -> i32 {
         {
             operation.target
         }
-        _ => observed.desired.replicas,
+        _ => observed.desired.replicas + i32::from(moves::needs_spare(observed)),
     }
 }
 
@@ -182,7 +182,12 @@ impl Store<'_> {
             actions.extend(restart::replace_broken_pods(self.observed));
         }
         actions.extend(self.delete_unused_claims());
-        actions.extend(self.release_lost_volumes());
+        // One claim can be unused, lost and old at once.
+        for action in self.release_lost_volumes().into_iter().chain(self.release_old_volumes()) {
+            if !actions.contains(&action) {
+                actions.push(action);
+            }
+        }
         Plan {
             shape: Some(Shape {
                 replicas: self.replicas(),
@@ -210,9 +215,12 @@ impl Store<'_> {
     /// The number of pods: enough for all members and for the target. It shrinks by one at a time.
     fn replicas(&self) -> i32 {
         let members = self.membership.members.iter().filter_map(|member| self.ordinal(member));
-        let needed = members.map(|ordinal| ordinal + 1).fold(self.target, i32::max);
-        let current = self.observed.set.as_ref().map_or(needed, |set| set.replicas);
-        needed.max(current - 1)
+        let of_members = members.map(|ordinal| ordinal + 1).max().unwrap_or(0);
+        let Some(set) = &self.observed.set else { return of_members.max(self.target) };
+        // A new pod would get a claim that has to move again.
+        let awaits_template = moves::needs_spare(self.observed) && !self.has_new_template();
+        let wanted = if awaits_template { self.target.min(set.replicas) } else { self.target };
+        of_members.max(wanted).max(set.replicas - 1)
     }
 
     /// The operation that the members need. If it equals the one in progress, that one is kept.
@@ -222,16 +230,17 @@ impl Store<'_> {
             .into_iter()
             .next()
             .or_else(|| self.member_to_replace());
-        let (kind, node_id) = if let Some(member) = gone {
-            (OperationKind::ReplaceMember, Some(member.node_id))
+        let (kind, member) = if gone.is_some() {
+            (OperationKind::ReplaceMember, gone)
         } else if !self.ordinals_without_voter().is_empty() {
             (OperationKind::ScaleUp, None)
         } else if !self.surplus_members().is_empty() {
             (OperationKind::ScaleDown, None)
         } else {
-            return None;
+            (OperationKind::ReplaceMember, Some(self.member_to_move()?))
         };
-        let pod = gone.map(|member| member.name.clone());
+        let node_id = member.map(|member| member.node_id);
+        let pod = member.map(|member| member.name.clone());
         if let Some(current) = &self.observed.status.operation
             && (current.kind, current.node_id, current.target) == (kind, node_id, self.target)
         {
@@ -279,7 +288,7 @@ impl Store<'_> {
             OperationKind::ReplaceMember => Verdict::working(
                 reason::REPLACING_MEMBER,
                 format!(
-                    "Member {} lost its volume; pod {} joins as a new member.",
+                    "Member {} is replaced; pod {} joins with a new volume.",
                     operation.node_id.unwrap_or_default(),
                     operation.pod.as_deref().unwrap_or_default()
                 ),
@@ -291,7 +300,7 @@ impl Store<'_> {
         }
     }
 
-    /// The next membership change: first replace members, then add members, then remove surplus members.
+    /// The next membership change: first replace members, then add members, then remove surplus members, then move one.
     fn membership_step(&self) -> Step {
         if self.membership.joint {
             return Step::Wait(Verdict::working(
@@ -312,7 +321,12 @@ impl Store<'_> {
         if let Some(action) = self.next_learner().or_else(|| self.next_promotion()) {
             return Step::Act(vec![action]);
         }
-        self.remove_surplus().unwrap_or_else(|| Step::Wait(self.waiting_verdict()))
+        let moving = || {
+            let member =
+                self.member_to_move().filter(|_| self.ordinals_without_voter().is_empty())?;
+            Some(self.remove_or_transfer(member, |successor| self.stays(successor)))
+        };
+        self.remove_surplus().or_else(moving).unwrap_or_else(|| Step::Wait(self.waiting_verdict()))
     }
 
     /// Removes a member whose volume was replaced. A wanted voter is removed when its replacement has caught up and can
@@ -389,19 +403,23 @@ impl Store<'_> {
         })
     }
 
-    /// Removes surplus members, the highest ordinal first. The leader first transfers its leadership.
+    /// Removes surplus members, the highest ordinal first.
     fn remove_surplus(&self) -> Option<Step> {
         let surplus = self.surplus_members();
         let wanted = usize::try_from(self.target).unwrap_or(0);
         let enough = self.membership.voters().count() > wanted;
         let member = surplus.into_iter().find(|member| enough || !member.voter)?;
+        Some(self.remove_or_transfer(member, |successor| {
+            self.ordinal(successor).is_some_and(|ordinal| ordinal < self.target)
+        }))
+    }
+
+    /// Removes a follower. A leader transfers its leadership instead, to a voter that `fits` accepts.
+    fn remove_or_transfer(&self, member: &Member, fits: impl Fn(&Member) -> bool) -> Step {
         if member.node_id != self.membership.leader_id {
-            return Some(self.remove_member(member));
+            return self.remove_member(member);
         }
-        let successor = self.best_successor(|candidate| {
-            self.ordinal(candidate).is_some_and(|ordinal| ordinal < self.target)
-        });
-        Some(match successor {
+        match self.best_successor(fits) {
             Some(successor) => Step::Act(vec![Action::TransferLeader {
                 name: successor.name.clone(),
                 to_node_id: successor.node_id,
@@ -413,7 +431,7 @@ impl Store<'_> {
                     member.node_id
                 ),
             )),
-        })
+        }
     }
 
     /// Removes a member, unless the other voters would have no quorum.
@@ -542,7 +560,9 @@ impl Store<'_> {
     }
 
     fn wanted_pods(&self) -> impl Iterator<Item = &PodView> {
-        self.observed.pods.iter().filter(|pod| pod.ordinal < self.target && !pod.deleting)
+        let pods =
+            self.observed.pods.iter().filter(|pod| pod.ordinal < self.target && !pod.deleting);
+        pods.filter(|pod| !self.awaits_new_volume(pod.ordinal))
     }
 
     fn waiting_verdict(&self) -> Verdict {
@@ -562,18 +582,18 @@ impl Store<'_> {
         }
     }
 
-    /// Deletes claims that no pod and no member needs, if the reclaim policy says so.
+    /// Deletes claims that no pod and no member needs, if the reclaim policy says so or a move has added them.
     fn delete_unused_claims(&self) -> Vec<Action> {
         let Some(set) = &self.observed.set else {
             return Vec::new();
         };
-        if self.observed.desired.reclaim_policy != ReclaimPolicy::Delete {
-            return Vec::new();
-        }
+        let spare = self.observed.status.storage.as_ref().and_then(|it| it.spare_claim.as_ref());
+        let deletes_all = self.observed.desired.reclaim_policy == ReclaimPolicy::Delete;
         let bound = set.replicas.max(self.replicas());
         self.observed
             .claims
             .iter()
+            .filter(|claim| deletes_all || Some(&claim.name) == spare)
             .filter(|claim| claim.ordinal >= bound && !claim.deleting)
             .filter(|claim| self.observed.pods.iter().all(|pod| pod.ordinal != claim.ordinal))
             .filter(|claim| {

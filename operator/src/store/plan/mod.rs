@@ -17,6 +17,7 @@ mod formation;
 mod hibernation;
 mod level;
 mod membership;
+mod moves;
 mod observed;
 mod provisioning;
 mod read_replicas;
@@ -42,10 +43,11 @@ pub use answers::Answers;
 pub use archive::ArchiveView;
 pub use backup::Backups;
 pub use duty::{Duty, Failures};
+pub use moves::{grown_size, record as record_moves};
 pub use observed::{
     AutoGrow, BackupWanted, Checked, ClaimView, Desired, DiskView, Ended, Failure, FenceView,
     GrowthStep, Job, JobKind, LogId, ManagementMode, Member, Membership, NodeView, Observed,
-    PodView, Resize, RetentionView, SetView, event_time, ordinal, quorum, whole_seconds,
+    Obstacle, PodView, Resize, RetentionView, SetView, event_time, ordinal, quorum, whole_seconds,
 };
 pub use provisioning::{ClaimClass, PendingClaim};
 pub use read_replicas::{ReplicaShape, ReplicasPlan, ReplicasView};
@@ -56,7 +58,8 @@ pub use standby::status as standby_status;
 pub use verdict::{Finding, Outcome, Verdict, reason};
 pub use version::{
     FEATURE_LEVEL_OF_DATA, FEATURE_LEVEL_OF_INCREMENTS, FEATURE_LEVEL_OF_KURRENTDB,
-    follows_operator, has_nodes_below, image_lacks_level, is_same_image, oldest_version,
+    FEATURE_LEVEL_OF_RESTORE_VARIABLES, follows_operator, has_nodes_below, image_lacks_level,
+    is_same_image, oldest_version,
 };
 pub use volumes::recent_growths;
 
@@ -183,7 +186,7 @@ pub enum Action {
     DeleteClaim { claim: String, uid: String },
     /// Deletes the `StatefulSet` but keeps its pods, which the next one adopts: a claim template cannot be changed in
     /// place.
-    ReplaceSet { uid: String },
+    ReplaceSet { name: String, uid: String },
     /// Deletes the `StatefulSet` and its pods.
     DeleteSet,
     /// Deletes all other objects of the store.
@@ -302,6 +305,7 @@ fn plan_existing(observed: &Observed) -> Plan {
     // The leader Service selects pods by these labels, so they precede actions that may take long.
     plan.actions.splice(0..0, roles::plan(observed));
     volumes::plan(observed, &mut plan);
+    moves::plan(observed, &mut plan);
     version::block_refused(observed, &mut plan);
     provisioning::report(observed, &mut plan);
     restart::report_start_problems(observed, &mut plan.verdict);

@@ -11,12 +11,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use reckon_api::v1;
 use reckon_crds::{
-    BackupMade, Consistency, EventStoreStatus, Keep, ReclaimPolicy, RestoreFrom, RetentionStatus,
-    StandbySpec,
+    BackupMade, Consistency, EventStoreStatus, Keep, PodMetadata, ReclaimPolicy, RestoreFrom,
+    RetentionStatus, StandbySpec,
 };
 
 use super::membership::ACK_AGE_MS_MAX;
-use super::{ArchiveView, PendingClaim, ReplicasView};
+use super::{ArchiveView, PendingClaim, ReplicasView, grown_size};
 use crate::store::resources::bytes;
 
 /// The specification and the observed state of a store, at one moment.
@@ -107,6 +107,9 @@ pub struct Desired {
     pub quorum_loss_grace: SignedDuration,
     /// The specified size of each volume, as written in the specification.
     pub storage_size: Quantity,
+    /// Absent: the default class.
+    pub storage_class: Option<String>,
+    pub claim_metadata: PodMetadata,
     /// The settings of automatic volume growth, if it is enabled.
     pub auto_grow: Option<AutoGrow>,
     /// The image of the nodes.
@@ -137,6 +140,8 @@ pub struct BackupWanted {
     /// The window of the continuous backup, if there is one.
     pub window: Option<std::time::Duration>,
     pub suspend: bool,
+    /// A new value asks for a backup.
+    pub request: Option<String>,
     /// The name of the Secret with the credentials, if this Secret does not exist.
     pub missing_secret: Option<String>,
     /// The name of the claim for the backups, if pods cannot mount it: it does not exist, or it is being deleted.
@@ -229,6 +234,8 @@ pub struct SetView {
     pub deleting: bool,
     /// The size in its claim template, in bytes: new volumes get this size.
     pub claim_bytes: u128,
+    pub claim_class: Option<String>,
+    pub claim_metadata: PodMetadata,
     /// The image in its template.
     pub image: Option<String>,
     /// While a pod is missing: why the API server has last refused one, for example because of a quota.
@@ -260,8 +267,19 @@ pub struct PodView {
     pub start_problem: Option<String>,
     /// The damage of the volume with which the last process of its node has ended.
     pub damage: Option<String>,
+    /// Why the replacement of this outdated pod could not do its work.
+    pub obstacle: Option<Obstacle>,
     /// The status that its node reports; absent if the node does not answer.
     pub node: Option<NodeView>,
+}
+
+/// Why the replacement of a pod could not do its work.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Obstacle {
+    /// A person must act.
+    Lasting(String),
+    /// It may end by itself, like the outage of a webhook.
+    Passing(String),
 }
 
 /// A volume claim of a store.
@@ -279,6 +297,7 @@ pub struct ClaimView {
     pub requested_bytes: u128,
     /// The size of its volume, in bytes; 0 before the volume exists.
     pub capacity_bytes: u128,
+    pub class: Option<String>,
     /// The state of a resize of its volume.
     pub resize: Resize,
     /// Whether its storage class allows volume expansion; absent if the class was not read.
@@ -355,6 +374,8 @@ pub struct NodeView {
     pub format_version: u32,
     /// The file system of its data folder, if the node reports it.
     pub disk: Option<DiskView>,
+    /// The size of its data, which another volume must hold.
+    pub data_bytes: u64,
     /// Only a leader reports it.
     pub continuous_backup: Option<v1::ContinuousBackupStatus>,
     pub standby: Option<v1::StandbyStatus>,
@@ -458,8 +479,8 @@ impl Observed {
     /// The target size of each volume, in bytes: the specified size, or the size after automatic growth if that is
     /// larger.
     pub fn volume_bytes(&self) -> u128 {
-        let grown = self.status.storage.as_ref().and_then(|storage| storage.grown_to.as_ref());
-        self.desired.storage_bytes.max(grown.and_then(bytes).unwrap_or(0))
+        let grown = grown_size(self.status.storage.as_ref(), self.desired.storage_bytes);
+        grown.and_then(bytes).unwrap_or(self.desired.storage_bytes)
     }
 
     /// Whether a member is up: its node is ready, and the leader has a recent answer from it.

@@ -14,7 +14,8 @@ const BINDING_TIMEOUT: SignedDuration = SignedDuration::from_secs(30);
 const PROVISIONING_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 /// The reasons of `Ready` that a pending claim explains. Others, such as a lost quorum, take precedence.
-const EXPLAINED_REASONS: [&str; 4] = [
+const EXPLAINED_REASONS: [&str; 5] = [
+    reason::MOVING_VOLUMES,
     reason::WAITING_FOR_PODS,
     reason::ADOPTING,
     reason::MEMBERS_UNREADY,
@@ -60,7 +61,7 @@ pub fn report(observed: &Observed, plan: &mut Plan) {
         plan.storage = finding;
         return;
     }
-    if verdict.reason == reason::WAITING_FOR_PODS {
+    if [reason::WAITING_FOR_PODS, reason::MOVING_VOLUMES].contains(&verdict.reason) {
         verdict.message = format!("{} {}", verdict.message, finding.message);
     }
     if plan.storage.status == Some(true) {
@@ -74,10 +75,16 @@ fn assess(observed: &Observed, pod: &PodView) -> Option<Finding> {
     let PendingClaim { created_at, class } = claim.pending.as_ref()?;
     let mut message = format!("Claim {} has no volume: {}.", claim.name, describe(class));
     let (timeout, reason, advice) = match class {
-        ClaimClass::Unset => {
-            (BINDING_TIMEOUT, reason::NO_DEFAULT_CLASS, "Mark a class as the default.")
-        }
-        ClaimClass::Missing(_) => (BINDING_TIMEOUT, reason::CLASS_MISSING, "Create this class."),
+        ClaimClass::Unset => (
+            BINDING_TIMEOUT,
+            reason::NO_DEFAULT_CLASS,
+            "Mark a class as the default, or set spec.storage.storageClassName.",
+        ),
+        ClaimClass::Missing(_) => (
+            BINDING_TIMEOUT,
+            reason::CLASS_MISSING,
+            "Create this class, or correct spec.storage.storageClassName.",
+        ),
         ClaimClass::Static | ClaimClass::Unread(_) | ClaimClass::Found { .. } => {
             // Most classes create a volume only after the scheduler has chosen a machine for its pod.
             if let Some(problem) = &pod.start_problem {
@@ -91,15 +98,7 @@ fn assess(observed: &Observed, pod: &PodView) -> Option<Finding> {
     if since.is_none_or(|since| observed.now.duration_since(since) < timeout) {
         return Some(Finding { status: Some(false), reason: reason::VOLUMES_PENDING, message });
     }
-    let is_empty = observed.status.cluster_id.is_none()
-        && observed.claims.iter().all(|claim| claim.pending.is_some());
-    let alternative = if is_empty && *class != ClaimClass::Static {
-        " To change spec.storage.storageClassName, delete the store and its pending claims, and \
-         create it again."
-    } else {
-        ""
-    };
-    let message = format!("{message} {advice}{alternative}");
+    let message = format!("{message} {advice}");
     Some(Finding { status: Some(false), reason, message })
 }
 

@@ -1,10 +1,10 @@
-//! The read replicas of a store. They join by themselves, and Kubernetes replaces their pods. This plan is carried out
+//! The read replicas of a store. They join by themselves, and get new pods and volumes after the voters. This plan is carried out
 //! apart from that of the voters, so that its failures do not reach `Ready`.
 
 use super::verdict::{Finding, reason};
 use super::{
-    Action, ClaimView, ManagementMode, Member, NodeView, Observed, PodView, SetView, ordinal,
-    remediation, volumes,
+    Action, ClaimView, ManagementMode, Member, NodeView, Observed, PodView, SetView, moves,
+    ordinal, remediation, restart, volumes,
 };
 
 /// The first feature level with read replicas.
@@ -72,7 +72,9 @@ pub fn plan(observed: &Observed, may_apply: bool) -> Option<ReplicasPlan> {
     // Without a leader, their volumes may have the last copy of some events.
     let is_led = observed.membership.is_some() && remediation::plan_in_progress(observed).is_none();
     let shape = match view.count {
-        _ if !may_apply => ReplicaShape::Unchanged,
+        _ if !may_apply || view.set.as_ref().is_some_and(|set| set.deleting) => {
+            ReplicaShape::Unchanged
+        }
         Some(_) if !is_led => ReplicaShape::Pods(wanted.max(running)),
         Some(_) => ReplicaShape::Pods(wanted),
         None if is_led => ReplicaShape::Deleted,
@@ -119,15 +121,52 @@ fn actions(observed: &Observed, wanted: i32) -> Vec<Action> {
         .filter(|it| it.ordinal >= bound && view.pods.iter().all(|pod| pod.ordinal != it.ordinal));
     actions
         .extend(left.map(|it| Action::DeleteClaim { claim: it.name.clone(), uid: it.uid.clone() }));
+    actions.extend(replace_next(observed, &used));
     let bytes = observed.volume_bytes();
-    let small =
-        used.iter().filter(|claim| claim.capacity_bytes > 0 && claim.requested_bytes < bytes);
+    let staying = used.iter().filter(|claim| !moves::must_move(observed, claim));
+    let small = staying.filter(|claim| claim.capacity_bytes > 0 && claim.requested_bytes < bytes);
     actions.extend(small.map(|claim| Action::GrowClaim {
         claim: claim.name.clone(),
         uid: claim.uid.clone(),
         size: volumes::target_size(observed, bytes),
     }));
     actions
+}
+
+/// Replaces an outdated claim template, or else one outdated pod or claim. The voters have tried both before.
+fn replace_next(observed: &Observed, claims: &[&ClaimView]) -> Vec<Action> {
+    let view = &observed.read_replicas;
+    let Some(set) = view.set.as_ref().filter(|set| !set.deleting && view.count.is_some()) else {
+        return Vec::new();
+    };
+    if moves::is_template_outdated(observed, set) {
+        return vec![Action::ReplaceSet { name: view.name.clone(), uid: set.uid.clone() }];
+    }
+    if let Some(claim) = view.claims.iter().find(|it| it.deleting && moves::must_move(observed, it))
+    {
+        return moves::release(claim, &view.pods);
+    }
+    let voters_are_done = !moves::needs_spare(observed)
+        && observed.pods.iter().all(|pod| pod.ready && !restart::is_outdated(observed, pod));
+    let is_ready =
+        |ordinal| view.pods.iter().any(|it| it.ordinal == ordinal && it.ready && !it.deleting);
+    let all_ready = (0..set.replicas).all(is_ready);
+    let may_go = |ordinal| voters_are_done && (all_ready || !is_ready(ordinal));
+    if let Some(claim) =
+        claims.iter().find(|it| moves::must_move(observed, it) && may_go(it.ordinal))
+    {
+        return moves::release(claim, &view.pods);
+    }
+    let is_due = |pod: &&PodView| {
+        let is_outdated =
+            !pod.deleting && set.update_revision.is_some() && pod.revision != set.update_revision;
+        let is_broken = !pod.ready && pod.start_problem.is_some();
+        is_outdated && (is_broken || (may_go(pod.ordinal) && pod.obstacle.is_none()))
+    };
+    let next = view.pods.iter().rfind(is_due);
+    Vec::from_iter(
+        next.map(|pod| Action::RestartPod { pod: pod.name.clone(), uid: pod.uid.clone() }),
+    )
 }
 
 /// Lets a pod with the data of another epoch or store, or with a stale volume, start empty. Its data stays on its
@@ -165,6 +204,9 @@ fn assess(view: &ReplicasView, wanted: i32) -> Finding {
                 &format!("is fenced: {}", fence.reason)
             }
             Some(pod) if !pod.ready => "has not caught up",
+            Some(pod) if let Some(verdict) = restart::obstacle_verdict(pod) => {
+                return Some(verdict.message);
+            }
             Some(pod) if pod.revision.as_ref() != newest => "waits for its replacement",
             Some(_) => return None,
         };

@@ -5,7 +5,7 @@ use reckon_crds::{Operation, OperationKind};
 
 use super::membership::Store;
 use super::verdict::{Outcome, Verdict, reason};
-use super::{Action, Observed, PodView, volumes};
+use super::{Action, Observed, Obstacle, PodView, volumes};
 
 /// Plans the replacement of pods of a store whose membership is as specified. Adds to `actions`, and returns the
 /// operation in progress and the verdict.
@@ -27,6 +27,9 @@ pub(super) fn plan(store: &Store<'_>, actions: &mut Vec<Action>) -> (Option<Oper
             .filter(|_| verdict.outcome != Outcome::Settled);
         return (restarting, verdict);
     };
+    if let Some(verdict) = obstacle_verdict(pod).filter(|_| pod.ready) {
+        return (None, verdict);
+    }
     let operation = restart_operation(store, pod);
     let why = if is_outdated(store.observed, pod) {
         "to apply the newest template"
@@ -63,6 +66,21 @@ pub(super) fn plan(store: &Store<'_>, actions: &mut Vec<Action>) -> (Option<Oper
         actions.push(Action::RestartPod { pod: pod.name.clone(), uid: pod.uid.clone() });
     }
     (Some(operation), verdict)
+}
+
+/// The verdict for a pod that is kept, because its replacement could not do its work.
+pub(super) fn obstacle_verdict(pod: &PodView) -> Option<Verdict> {
+    let describe = |cause: &str| {
+        format!(
+            "Pod {} is kept, because its replacement could not do its work: {}.",
+            pod.name,
+            cause.trim_end_matches('.')
+        )
+    };
+    Some(match pod.obstacle.as_ref()? {
+        Obstacle::Lasting(cause) => Verdict::stalled(reason::REPLACEMENT_REFUSED, describe(cause)),
+        Obstacle::Passing(cause) => Verdict::working(reason::REPLACEMENT_REFUSED, describe(cause)),
+    })
 }
 
 /// Replaces pods of an old template whose nodes are down. Otherwise pods of a broken template would block the template
@@ -107,7 +125,7 @@ pub(super) fn is_due(observed: &Observed, pod: &PodView) -> bool {
         || volumes::waits_for_start(observed, pod)
 }
 
-fn is_outdated(observed: &Observed, pod: &PodView) -> bool {
+pub(super) fn is_outdated(observed: &Observed, pod: &PodView) -> bool {
     let newest = observed.set.as_ref().and_then(|set| set.update_revision.as_ref());
     !pod.deleting && newest.is_some() && pod.revision.as_ref() != newest
 }

@@ -9,11 +9,12 @@
 mod backups;
 mod effects;
 mod promises;
+mod refusals;
 mod view;
 
 use std::collections::BTreeMap;
 
-use reckon_crds::{EventStoreStatus, ReclaimPolicy, condition};
+use reckon_crds::{EventStoreStatus, PodMetadata, ReclaimPolicy, condition};
 
 use super::*;
 
@@ -35,6 +36,8 @@ enum Input {
     LoseMachine(i32),
     /// The specification changes the size of the volumes, in bytes.
     Resize(u128),
+    /// The specification names this storage class.
+    Class(&'static str),
     /// A volume fills up to this percentage.
     Fill(i32, u64),
     /// The storage class completes a resize.
@@ -50,6 +53,8 @@ enum Input {
 /// The limit of automatic growth and the initial size of volumes, in bytes.
 const SIZE_BYTES_MAX: u128 = 64 << 20;
 const SIZE_BYTES: u128 = 1 << 20;
+
+const FIRST_CLASS: &str = "standard";
 
 /// How long members with a lost volume are away before they are replaced, in seconds.
 const REPLACE_AFTER_S: i64 = 60;
@@ -71,6 +76,9 @@ struct Volume {
     requested_bytes: u128,
     capacity_bytes: u128,
     used_percent: u64,
+    class: &'static str,
+    /// The claim is deleted as soon as its pod is.
+    deleting: bool,
 }
 
 impl Volume {
@@ -88,6 +96,8 @@ impl Volume {
             requested_bytes: bytes,
             capacity_bytes: bytes,
             used_percent: 0,
+            class: FIRST_CLASS,
+            deleting: false,
         }
     }
 }
@@ -125,7 +135,9 @@ struct World {
     status: EventStoreStatus,
     set: Option<i32>,
     set_bytes: u128,
+    set_class: &'static str,
     set_minor: u64,
+    class: &'static str,
     size_bytes: u128,
     minor: u64,
     revision: u32,
@@ -136,6 +148,8 @@ struct World {
     approve: Option<String>,
     hold_level: bool,
     backups: backups::Backups,
+    /// The kind of write that is always refused: the name of an action, or [`refusals::OBJECTS`].
+    refused: Option<&'static str>,
 }
 
 /// The release of this minor, counted from the first one.
@@ -160,7 +174,9 @@ impl World {
             status: EventStoreStatus::default(),
             set: None,
             set_bytes: 0,
+            set_class: FIRST_CLASS,
             set_minor: 0,
+            class: FIRST_CLASS,
             size_bytes: SIZE_BYTES,
             minor: 0,
             revision: 1,
@@ -171,6 +187,7 @@ impl World {
             approve: None,
             hold_level: false,
             backups: backups::Backups::default(),
+            refused: None,
         }
     }
 
@@ -183,12 +200,13 @@ impl World {
     fn run_stateful_set(&mut self) {
         let Some(replicas) = self.set else { return };
         self.pods.retain(|ordinal, _| *ordinal < replicas);
+        self.volumes.retain(|ordinal, volume| !volume.deleting || self.pods.contains_key(ordinal));
         for ordinal in 0..replicas {
             if !self.volumes.contains_key(&ordinal) {
                 let (claim_uid, id) = (self.unique_name("claim"), self.unique_name("volume"));
                 let made_for = STORE_UID.to_owned();
                 let volume = Volume::empty(claim_uid, id, made_for, self.set_bytes);
-                self.volumes.insert(ordinal, volume);
+                self.volumes.insert(ordinal, Volume { class: self.set_class, ..volume });
             }
             if !self.pods.contains_key(&ordinal) {
                 let uid = self.unique_name("pod");
@@ -258,21 +276,32 @@ impl World {
         let observed = self.observe();
         let plan = plan(&observed);
         let mut left = budget;
+        let mut failures = Failures::default();
         if let Some(shape) = plan.shape.filter(|_| left > 0) {
             left -= 1;
-            self.apply(shape);
+            if self.refused == Some(refusals::OBJECTS) {
+                failures.add(Duty::Objects);
+            } else {
+                self.apply(shape);
+            }
         }
         for action in plan.actions.iter().take(left) {
-            if !self.carry_out(action) {
+            left -= 1;
+            if !failures.allow(action, &observed) {
+                continue;
+            }
+            if self.refused == Some(action.name()) {
+                failures.add(action.duty());
+            } else if !self.carry_out(action) {
                 return plan;
             }
-            left -= 1;
         }
         if budget < usize::MAX {
             self.lose_operator_memory();
         }
         if left > 0 {
             self.status.operation.clone_from(&plan.operation);
+            record_moves(&observed, self.status.storage.get_or_insert_default());
             self.status.members = crate::store::report::members(&observed);
             let done = |nonce: &str| self.status.remediated.iter().any(|one| one.nonce == nonce);
             let shown = plan.remediation.clone().filter(|shown| !done(&shown.nonce));
@@ -315,7 +344,8 @@ impl World {
             Input::ChangeTemplate => self.revision += 1,
             Input::Wait => self.clock += 1_000,
             Input::LoseMachine(ordinal) => self.lose_machine(*ordinal),
-            Input::Resize(size_bytes) => self.size_bytes = self.size_bytes.max(*size_bytes),
+            Input::Resize(size_bytes) => self.size_bytes = SIZE_BYTES.max(*size_bytes),
+            Input::Class(class) => self.class = class,
             Input::Fill(ordinal, percent) => {
                 let fill = |volume: &mut Volume| volume.used_percent = *percent;
                 self.volumes.entry(*ordinal).and_modify(fill);
@@ -394,9 +424,9 @@ impl World {
             self.finish_job(true);
             self.volumes.values_mut().for_each(Volume::grow);
             self.elect_leader();
-            let template = (self.revision, self.set_bytes);
+            let template = (self.revision, self.set_bytes, self.status.storage.clone());
             let plan = self.reconcile(usize::MAX);
-            let reshaped = (self.revision, self.set_bytes) != template;
+            let reshaped = (self.revision, self.set_bytes, self.status.storage.clone()) != template;
             let settled = plan.verdict.outcome == Outcome::Settled && !reshaped;
             if settled && plan.actions.is_empty() {
                 return plan;
@@ -424,7 +454,9 @@ impl World {
         for ordinal in 0..self.replicas {
             let volume = &self.volumes[&ordinal];
             assert!(!volume.lost && volume.capacity_bytes >= wanted_bytes, "{volume:?}");
-            assert!(volume.used_percent <= 80 || wanted_bytes >= SIZE_BYTES_MAX, "{volume:?}");
+            assert_eq!((volume.class, self.set_class), (self.class, self.class), "{volume:?}");
+            let is_largest = volume.requested_bytes >= SIZE_BYTES_MAX;
+            assert!(volume.used_percent <= 80 || is_largest, "{volume:?}");
         }
     }
 }

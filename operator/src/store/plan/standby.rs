@@ -262,7 +262,11 @@ fn next_restart(observed: &Observed) -> Option<(Option<Action>, Verdict)> {
     };
     // A pod that does not follow protects nothing, and the change may be its cure.
     let failing = due.iter().rfind(|pod| !follows(pod));
-    restart_step(observed, failing.or(due.last().filter(|_| replaced.iter().all(follows)))?)
+    let next = failing.or(due.last().filter(|_| replaced.iter().all(follows)))?;
+    match restart::obstacle_verdict(next).filter(|_| follows(next)) {
+        Some(verdict) => Some((None, verdict)),
+        None => restart_step(observed, next),
+    }
 }
 
 fn restart_step(observed: &Observed, pod: &PodView) -> Option<(Option<Action>, Verdict)> {

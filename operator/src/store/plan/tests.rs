@@ -2,7 +2,9 @@
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
-use reckon_crds::{Consistency, EventStoreStatus, OperationKind, ReclaimPolicy, StorageStatus};
+use reckon_crds::{
+    Consistency, EventStoreStatus, OperationKind, PodMetadata, ReclaimPolicy, StorageStatus,
+};
 
 use super::*;
 use crate::store::resources::quantity;
@@ -45,6 +47,8 @@ fn wanted(replicas: i32) -> Observed {
             approved_nonce: None,
             quorum_loss_grace: SignedDuration::from_mins(5),
             storage_size: quantity(100),
+            storage_class: None,
+            claim_metadata: PodMetadata::default(),
             auto_grow: None,
             image: "node:1".to_owned(),
             image_of_operator: true,
@@ -105,6 +109,7 @@ fn pod(ordinal: i32, node: Option<NodeView>) -> PodView {
         role_label: None,
         start_problem: None,
         damage: None,
+        obstacle: None,
         node,
     }
 }
@@ -119,6 +124,7 @@ fn claim(ordinal: i32) -> ClaimView {
         made_for: Some(UID.to_owned()),
         requested_bytes: 100,
         capacity_bytes: 100,
+        class: None,
         resize: Resize::None,
         expandable: None,
         pending: None,
@@ -133,6 +139,8 @@ fn set(replicas: i32) -> SetView {
         update_revision: Some("new".to_owned()),
         deleting: false,
         claim_bytes: 100,
+        claim_class: None,
+        claim_metadata: PodMetadata::default(),
         pod_refusal: None,
         image: Some("node:1".to_owned()),
     }

@@ -42,6 +42,12 @@ pub mod reason {
     pub const ROLLING_UPDATE: &str = "RollingUpdate";
     /// A pod of the newest template does not start, so no other pod is replaced.
     pub const ROLLOUT_PAUSED: &str = "RolloutPaused";
+    /// A pod is kept, because its replacement would be refused or could do less.
+    pub const REPLACEMENT_REFUSED: &str = "ReplacementRefused";
+    /// The members move to volumes of another class or a smaller size.
+    pub const MOVING_VOLUMES: &str = "MovingVolumes";
+    /// The data does not fit into the specified size.
+    pub const VOLUME_TOO_SMALL: &str = "VolumeTooSmall";
     /// Some members are not ready.
     pub const MEMBERS_UNREADY: &str = "MembersUnready";
     /// There is no leader.
@@ -105,8 +111,10 @@ pub mod reason {
     pub const GROWTH_DELAYED: &str = "GrowthDelayed";
     /// A volume is too full, and automatic growth has reached its limit. Only for `StorageReady`.
     pub const GROWTH_LIMIT_REACHED: &str = "GrowthLimitReached";
-    /// The newest backup is as recent as the schedule requires. This reason and the next seven belong to `BackedUp`.
+    /// The newest backup is as recent as the schedule requires. This reason and the next ten belong to `BackedUp`.
     pub const BACKED_UP: &str = "RecentBackup";
+    /// The backup for `spec.backup.request` is not complete.
+    pub const BACKUP_REQUESTED: &str = "BackupRequested";
     /// There is no backup yet.
     pub const NO_BACKUP_YET: &str = "NoBackupYet";
     /// The Secret with the credentials of backups does not exist.

@@ -1,6 +1,6 @@
 //! Growth of the volumes of a store: to the specified size, and automatically within the specified limits.
 //!
-//! All claims of a store request the same size, and volumes never shrink. The storage class must allow expansion. Each
+//! All claims of a store request the same size, and only a move makes volumes smaller. The storage class must allow expansion. Each
 //! step completes on every volume before the next one starts.
 
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -12,7 +12,7 @@ use crate::store::resources::quantity;
 
 use super::{
     Action, AutoGrow, ClaimView, DiskView, GrowthStep, ManagementMode, Observed, Plan, PodView,
-    Resize,
+    Resize, moves,
 };
 
 /// The shortest time between two automatic growths. The cause of the growth may be over by then, and some clouds limit
@@ -90,8 +90,11 @@ fn next_step(observed: &Observed) -> (Vec<Action>, Finding, Option<Outcome>) {
     // Claims that no pod uses also get the new size, but their volumes grow only when a pod uses them.
     let used =
         || claims().filter(|claim| observed.pods.iter().any(|pod| pod.ordinal == claim.ordinal));
+    // A claim that is about to be replaced grows only to stay usable until then.
+    let has_grown = wanted_bytes > observed.desired.storage_bytes;
+    let should_grow = |claim: &&ClaimView| has_grown || !moves::must_move(observed, claim);
     let small: Vec<&ClaimView> =
-        claims().filter(|claim| claim.requested_bytes < wanted_bytes).collect();
+        claims().filter(should_grow).filter(|claim| claim.requested_bytes < wanted_bytes).collect();
     if let Some(claim) = small.iter().find(|claim| claim.expandable == Some(false)) {
         return (Vec::new(), expansion_forbidden(claim), Some(Outcome::Stalled));
     }
@@ -132,10 +135,19 @@ fn next_step(observed: &Observed) -> (Vec<Action>, Finding, Option<Outcome>) {
         let finding = resizing(growing, &target_size(observed, wanted_bytes));
         return (Vec::new(), finding, Some(Outcome::Working));
     }
-    let auto_grow =
-        observed.desired.auto_grow.filter(|_| observed.desired.mode == ManagementMode::Full);
+    let may_grow = observed.desired.mode == ManagementMode::Full && !moves::shrinks(observed);
+    let auto_grow = observed.desired.auto_grow.filter(|_| may_grow);
     auto_grow.and_then(|auto_grow| grow_automatically(observed, auto_grow)).unwrap_or_else(|| {
-        let message = "All volumes have the specified size.".to_owned();
+        let class = &observed.desired.storage_class;
+        let differs = |it: &&ClaimView| it.requested_bytes > wanted_bytes || (class.is_some() && it.class != *class);
+        let message = match used().find(differs) {
+            None => "All volumes have the specified size.".to_owned(),
+            Some(claim) => format!(
+                "All volumes are large enough. Claim {} is larger or has another class than specified; \
+                 only a change of spec.storage begins a move.",
+                claim.name
+            ),
+        };
         let finding = Finding { status: Some(true), reason: reason::VOLUMES_AS_WANTED, message };
         (Vec::new(), finding, None)
     })
@@ -198,7 +210,7 @@ fn replace_small_claim_template(observed: &Observed) -> Option<Action> {
     let set = observed.set.as_ref().filter(|set| !set.deleting)?;
     let wanted_bytes = observed.volume_bytes();
     let small = set.claim_bytes > 0 && set.claim_bytes < wanted_bytes;
-    small.then(|| Action::ReplaceSet { uid: set.uid.clone() })
+    small.then(|| Action::ReplaceSet { name: observed.desired.name.clone(), uid: set.uid.clone() })
 }
 
 /// The remembered automatic growths, oldest first.
@@ -249,7 +261,7 @@ fn expansion_forbidden(claim: &ClaimView) -> Finding {
     let message = format!(
         "The volume of claim {} must grow, but its storage class does not allow expansion, so \
          nothing is changed. Set allowVolumeExpansion in the class if its driver supports it, or \
-         create a new store and copy the events.",
+         name another class in spec.storage.storageClassName.",
         claim.name
     );
     not_ready(reason::EXPANSION_FORBIDDEN, message)

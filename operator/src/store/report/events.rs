@@ -98,11 +98,11 @@ pub async fn announce(context: &Context, store: &EventStore, action: &Action) {
         Action::GrowClaim { claim, size, .. } => {
             ("VolumeGrown", format!("Claim {claim} requests {}.", size.0))
         }
-        Action::ReplaceSet { .. } => (
+        Action::ReplaceSet { name, .. } => (
             "StatefulSetReplaced",
-            "The StatefulSet is being replaced to change the size in its claim template. Its pods \
-             keep running."
-                .to_owned(),
+            format!(
+                "StatefulSet {name} is being replaced to change its claim template. Its pods keep running."
+            ),
         ),
         Action::DeleteClaim { claim, .. } => {
             ("VolumeDeleted", format!("Claim {claim} was deleted."))
@@ -238,6 +238,7 @@ async fn announce_reason(
         reason::NOT_PROVISIONED,
         reason::EXPANSION_FORBIDDEN,
         reason::RESIZE_FAILED,
+        reason::VOLUME_TOO_SMALL,
         reason::GROWTH_DELAYED,
         reason::GROWTH_LIMIT_REACHED,
         reason::RETENTION_FAILED,

@@ -1,10 +1,11 @@
-//! The parts of a pod for archives, continuous backups and master keys. A store gets only those that it uses.
+//! The parts of a pod for archives, continuous backups, master keys and cloud identities. A store gets only those that it uses.
 
 use k8s_openapi::api::core::v1::{
-    EnvFromSource, EnvVar, PersistentVolumeClaimVolumeSource, PodSpec, SecretEnvSource,
-    SecretVolumeSource, Volume, VolumeMount,
+    ConfigMapProjection, EnvFromSource, EnvVar, PersistentVolumeClaimVolumeSource, PodSpec,
+    ProjectedVolumeSource, SecretEnvSource, SecretVolumeSource, ServiceAccountTokenProjection,
+    Volume, VolumeMount, VolumeProjection,
 };
-use reckon_crds::{ARCHIVES_FOLDER, ArchiveSpec};
+use reckon_crds::{ARCHIVES_FOLDER, ArchiveSpec, IDENTITY_FOLDER, IdentityToken};
 
 use super::Inputs;
 use super::pod::node_mut;
@@ -19,12 +20,13 @@ use crate::store::plan::{
 pub const ARCHIVE_URL_VARIABLE: &str = "RECKON_ARCHIVE_URL";
 
 /// The setting `protocols.kurrentdb`, for the same reason.
-const KURRENTDB_VARIABLE: &str = "RECKON_PROTOCOLS_KURRENTDB";
+pub(super) const KURRENTDB_VARIABLE: &str = "RECKON_PROTOCOLS_KURRENTDB";
 
 /// Nodes use this folder if it exists, without a setting.
 const MASTER_KEYS_FOLDER: &str = "/var/run/reckon/master-keys";
 
 pub(super) const MASTER_KEYS_VOLUME: &str = "master-keys";
+pub(super) const IDENTITY_VOLUME: &str = "identity";
 
 /// Adds the parts to a pod.
 pub(super) fn complete_pod(inputs: Inputs<'_>, mut pod: PodSpec) -> PodSpec {
@@ -57,10 +59,33 @@ pub(super) fn complete_pod(inputs: Inputs<'_>, mut pod: PodSpec) -> PodSpec {
         let volume = Volume { name: MASTER_KEYS_VOLUME.to_owned(), secret, ..Volume::default() };
         mount(&mut pod, volume, MASTER_KEYS_FOLDER);
     }
+    if let Some(token) = &spec.service_account.token {
+        mount(&mut pod, identity_volume(token), IDENTITY_FOLDER);
+    }
     pod
 }
 
-fn set_variable(pod: &mut PodSpec, name: &str, value: String) {
+fn identity_volume(token: &IdentityToken) -> Volume {
+    let projection = ServiceAccountTokenProjection {
+        audience: Some(token.audience.clone()),
+        path: "token".to_owned(),
+        expiration_seconds: None,
+    };
+    let mut sources = vec![VolumeProjection {
+        service_account_token: Some(projection),
+        ..VolumeProjection::default()
+    }];
+    // Only backups and archives need these files, so a pod starts without them.
+    sources.extend(token.config_map.clone().map(|name| VolumeProjection {
+        config_map: Some(ConfigMapProjection { name, optional: Some(true), items: None }),
+        ..VolumeProjection::default()
+    }));
+    let projected =
+        ProjectedVolumeSource { sources: Some(sources), ..ProjectedVolumeSource::default() };
+    Volume { name: IDENTITY_VOLUME.to_owned(), projected: Some(projected), ..Volume::default() }
+}
+
+pub(super) fn set_variable(pod: &mut PodSpec, name: &str, value: String) {
     let variable = EnvVar { name: name.to_owned(), value: Some(value), value_from: None };
     node_mut(pod).env.get_or_insert_default().push(variable);
 }

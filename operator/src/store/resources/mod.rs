@@ -3,19 +3,23 @@
 //! This module does not depend on a client and reads no objects. Values that depend on the state of the store are
 //! passed in as a [`Shape`](crate::store::plan::Shape).
 
+pub mod claims;
 mod configuration;
+pub mod credentials;
 mod data;
 pub(crate) mod monitoring;
+pub mod needs;
 mod network_policy;
 pub(crate) mod pod;
 mod quantity;
 mod read_replicas;
 pub mod revision;
+pub(crate) mod scheduling;
 mod services;
+pub mod settings;
 mod stateful_set;
 #[cfg(test)]
 mod tests;
-pub mod voter_settings;
 
 use std::collections::BTreeMap;
 
@@ -28,19 +32,23 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::{LabelSelector, ObjectMeta, 
 use kube::{Resource, ResourceExt};
 use reckon_crds::{EventStore, pods};
 
-use crate::store::plan::Shape;
+use crate::store::plan::{Shape, grown_size};
 
 pub use crate::ownership::LABEL_MANAGED_BY;
 pub use crate::requests::FIELD_MANAGER;
+pub use claims::ClaimTemplate;
 pub use configuration::{Error, digest, node_yaml};
 pub use data::ARCHIVE_URL_VARIABLE;
 pub use pod::PodDefaults;
-pub use quantity::{bytes, quantity};
+pub use quantity::{bytes, quantity, thousandths};
 pub use read_replicas::ReplicaObjects;
 pub use reckon_crds::pods::{LABEL_ROLE, LABEL_STORE, selector_labels, selector_text};
 
 /// The finalizer of an `EventStore`.
 pub const FINALIZER: &str = "reckon.dev/eventstore";
+
+/// The labels and annotations with this prefix belong to the operator.
+pub const OWN_PREFIX: &str = "reckon.dev/";
 
 /// The label of a volume claim with the UID of the `EventStore` it was created for.
 pub const LABEL_STORE_UID: &str = "reckon.dev/store-uid";
@@ -98,6 +106,8 @@ pub struct Inputs<'a> {
     pub volume_size: &'a Quantity,
     /// The UID of the Secret with the backup credentials; absent if there never was one.
     pub credentials: Option<&'a str>,
+    /// The Secrets in the environment. One that was deleted has its last digest.
+    pub secrets: &'a revision::SecretDigests,
     /// The claim in `spec.backup.volume` does not exist, so pods must start without it.
     pub lacks_backup_claim: bool,
     /// The Secret or the claim in `spec.archive` does not exist, so pods must start without archives.
@@ -108,14 +118,6 @@ pub struct Inputs<'a> {
     pub fallback_settings: Option<&'a str>,
 }
 
-/// The values in the claim template of an existing `StatefulSet`.
-#[derive(Debug, Clone)]
-pub struct ClaimTemplate {
-    pub size: Quantity,
-    /// That of an earlier `EventStore`, if the `StatefulSet` was adopted.
-    pub store_uid: Option<String>,
-}
-
 /// Whether an `EventStore` or a claim has belonged to a formed store. Velero's label stands in for the annotation in
 /// backups from the time of an older operator.
 pub fn had_store(object: &ObjectMeta) -> bool {
@@ -123,13 +125,14 @@ pub fn had_store(object: &ObjectMeta) -> bool {
         || object.labels.as_ref().is_some_and(|it| it.contains_key("velero.io/restore-name"))
 }
 
-/// The target size of each volume: the specified size, or the size after automatic growth if that is larger.
+/// The target size of each volume: the specified size, or the size after automatic growth if that is larger. A lowered
+/// size overrides the growth.
 pub fn wanted_size(store: &EventStore) -> Quantity {
     let asked = &store.spec.storage.size;
-    let grown = store.status.as_ref().and_then(|status| status.storage.as_ref()?.grown_to.as_ref());
-    match grown {
-        Some(grown) if bytes(grown) > bytes(asked) => grown.clone(),
-        _ => asked.clone(),
+    let storage = store.status.as_ref().and_then(|status| status.storage.as_ref());
+    match grown_size(storage, bytes(asked).unwrap_or(0)) {
+        Some(grown) => grown.clone(),
+        None => asked.clone(),
     }
 }
 
@@ -141,7 +144,11 @@ impl Objects {
         let own = selector_labels(&store.name_any());
         let mut set = stateful_set::stateful_set(inputs, &digest(yaml.as_bytes()), &own);
         let template = &mut set.spec.get_or_insert_default().template;
-        voter_settings::embed(template, &yaml, inputs.fallback_settings);
+        revision::add(template, inputs, |inputs| {
+            let configuration = digest(node_yaml(inputs.store)?.as_bytes());
+            Ok(stateful_set::pod_template(inputs, &configuration, &own))
+        })?;
+        settings::embed(template, &yaml, inputs.fallback_settings);
         let annotations =
             template.metadata.get_or_insert_default().annotations.get_or_insert_default();
         annotations

@@ -13,7 +13,7 @@ pub(super) fn file(store: &EventStore) -> Option<(String, String)> {
     Some(("monitoring.yaml".to_owned(), json!(monitoring).to_string()))
 }
 
-fn otlp(store: &EventStore) -> Option<&OtlpSpec> {
+pub(crate) fn otlp(store: &EventStore) -> Option<&OtlpSpec> {
     store.spec.monitoring.as_ref()?.otlp.as_ref()
 }
 

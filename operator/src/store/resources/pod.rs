@@ -14,7 +14,7 @@ use reckon_crds::{ImagePullSecret, Resources, TrustedCertificates};
 pub const USER_DEFAULT: i64 = 65_532;
 
 /// The volume with additional certificate authorities, and its mount path.
-const TRUSTED: &str = "trusted-certificates";
+pub(super) const TRUSTED: &str = "trusted-certificates";
 pub const TRUSTED_FOLDER: &str = "/etc/ssl/reckon";
 
 pub const CONNECT_IMAGE_DEFAULT: &str = concat!("reckon.dev/connect:", env!("CARGO_PKG_VERSION"));
@@ -51,6 +51,11 @@ pub fn node(pod: Option<&PodSpec>) -> Option<&Container> {
 
 pub fn node_image(pod: Option<&PodSpec>) -> Option<String> {
     node(pod)?.image.clone()
+}
+
+/// The value of a variable of the node.
+pub fn variable<'a>(pod: Option<&'a PodSpec>, name: &str) -> Option<&'a str> {
+    node(pod)?.env.iter().flatten().find(|it| it.name == name)?.value.as_deref()
 }
 
 /// The container of the node, in a pod that the operator has built.

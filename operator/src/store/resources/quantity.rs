@@ -4,6 +4,15 @@ use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 
 /// The number of bytes of a quantity, rounded up; `None` if it is invalid or too large.
 pub fn bytes(quantity: &Quantity) -> Option<u128> {
+    count_parts(quantity, 1)
+}
+
+/// The same in thousandths, the unit of processors.
+pub fn thousandths(quantity: &Quantity) -> Option<u128> {
+    count_parts(quantity, 1_000)
+}
+
+fn count_parts(quantity: &Quantity, parts_of_one: u128) -> Option<u128> {
     let text = quantity.0.trim();
     let end =
         text.find(|letter: char| !letter.is_ascii_digit() && letter != '.').unwrap_or(text.len());
@@ -15,7 +24,7 @@ pub fn bytes(quantity: &Quantity) -> Option<u128> {
     let digits: u128 = format!("0{whole}{fraction}").parse().ok()?;
     let divisor = 10_u128.checked_pow(u32::try_from(fraction.len()).ok()?)?;
     let (factor, part) = suffix_factor(suffix)?;
-    let scaled = digits.checked_mul(factor)?;
+    let scaled = digits.checked_mul(factor)?.checked_mul(parts_of_one)?;
     Some(scaled.div_ceil(divisor.checked_mul(part)?))
 }
 

@@ -1,24 +1,26 @@
-//! Revisions of pods. A pod is outdated only if its specification changed, not if a newer operator builds pods
-//! differently.
+//! Revisions of pods. A pod is outdated if its resource gives another pod now, or a Secret in its environment has changed.
+//! It stays current if a newer operator changes what all pods have in common.
+
+mod difference;
+mod listed;
 
 use std::collections::BTreeMap;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{Pod, PodTemplateSpec};
 use kube::ResourceExt;
-use reckon_crds::{EventStore, RestoreFrom};
-use serde_json::json;
+use reckon_crds::EventStore;
 
-use super::pod::node_image;
-use super::stateful_set::depends_on_restore;
-use super::voter_settings::ANNOTATION_LACKS_SETTINGS;
-use super::{ANNOTATION_CONFIGURATION, ANNOTATION_RESTART, Inputs, digest, monitoring};
+use super::Inputs;
+use super::settings::ANNOTATION_LACKS_SETTINGS;
 
-/// The annotation of a pod with a digest of the specification's fields that affect pods.
-const ANNOTATION_SPECIFICATION: &str = "reckon.dev/specification";
+pub use listed::credentials;
 
-/// The annotation of a pod with the UID of the Secret that contains its backup credentials.
-pub const ANNOTATION_CREDENTIALS: &str = "reckon.dev/credentials";
+/// The annotation of a pod with a digest of what its resource adds to a default pod.
+const ANNOTATION_POD: &str = "reckon.dev/pod";
+
+/// The annotation of a pod with [`SecretDigests`], as JSON.
+const ANNOTATION_SECRETS: &str = "reckon.dev/secrets";
 
 /// The annotation of a pod that was created without the claim for its backups, because the claim did not exist.
 const ANNOTATION_LACKS_CLAIM: &str = "reckon.dev/lacks-backup-claim";
@@ -29,57 +31,35 @@ const ANNOTATION_LACKS_ARCHIVE: &str = "reckon.dev/lacks-archive";
 /// The annotation that `kubectl rollout restart` adds to a template.
 const ANNOTATION_RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
-/// The label that a `StatefulSet` puts on its pods.
-const LABEL_REVISION: &str = "controller-revision-hash";
-
 /// The init container with which Velero delays a pod while it writes the files of its volumes.
 const VELERO_CONTAINER: &str = "restore-wait";
 
 type Annotations = BTreeMap<String, String>;
 
-/// Adds the annotations that identify the revision of a pod. A later version may add fields to the digest only if they
-/// are absent by default: otherwise an upgrade of the operator would replace all pods.
+/// Digests of the contents of the Secrets in a pod's environment, by name.
+pub type SecretDigests = BTreeMap<String, String>;
+
+/// Adds the revision to a template. `build` builds such a template from any inputs.
+pub(super) fn add(
+    template: &mut PodTemplateSpec,
+    inputs: Inputs<'_>,
+    build: impl Fn(Inputs<'_>) -> Result<PodTemplateSpec, super::Error>,
+) -> Result<(), super::Error> {
+    let annotations = template.metadata.get_or_insert_default().annotations.get_or_insert_default();
+    annotations.insert(ANNOTATION_POD.to_owned(), difference::digest(inputs, build)?);
+    annotations
+        .insert(ANNOTATION_SECRETS.to_owned(), serde_json::json!(inputs.secrets).to_string());
+    Ok(())
+}
+
+/// Adds the annotations about what a pod lacks, and those that earlier operators read.
 pub(super) fn annotate(
     annotations: &mut Annotations,
     inputs: Inputs<'_>,
     image: &str,
     configuration_digest: &str,
 ) {
-    let spec = &inputs.store.spec;
-    let mut relevant = json!({
-        "backup": spec.backup.as_ref().map(|backup| [&backup.volume, &backup.credentials]),
-        "configuration": configuration_digest,
-        "image": image,
-        "imagePullSecrets": spec.image_pull_secrets,
-        "podMetadata": spec.pod_metadata,
-        "resources": spec.resources,
-        "restart": spec.restart,
-        "scheduling": spec.scheduling,
-        "trustedCertificates": spec.trusted_certificates,
-    });
-    // Webhooks of clouds add the identity of a service account to a pod only when the pod is created.
-    if !spec.service_account.is_empty() {
-        relevant["serviceAccount"] = json!(spec.service_account);
-    }
-    if let Some(archive) = &spec.archive {
-        relevant["archive"] = json!(archive);
-    }
-    if let Some(backup) = &spec.backup
-        && let Some(continuous) = &backup.continuous
-    {
-        relevant["continuousBackup"] = json!([backup.url, continuous.interval]);
-    }
-    if let Some(encryption) = &spec.encryption {
-        relevant["masterKeySecret"] = json!(encryption.master_key_secret);
-    }
-    if let Some(secret) = monitoring::credentials(inputs.store) {
-        relevant["otlpCredentials"] = json!(secret.secret_ref.map(|it| it.name));
-    }
-    let specification = digest(relevant.to_string().as_bytes());
-    annotations.insert(ANNOTATION_SPECIFICATION.to_owned(), specification);
-    if let Some(uid) = inputs.credentials {
-        annotations.insert(ANNOTATION_CREDENTIALS.to_owned(), uid.to_owned());
-    }
+    listed::annotate(annotations, inputs, image, configuration_digest);
     if inputs.lacks_archive_objects {
         annotations.insert(ANNOTATION_LACKS_ARCHIVE.to_owned(), "true".to_owned());
     }
@@ -94,75 +74,68 @@ pub fn newest(set: &StatefulSet) -> Option<String> {
     let seen = status.observed_generation == set.metadata.generation;
     let revision =
         status.update_revision.as_ref().filter(|revision| seen && !revision.is_empty())?;
-    Some(template_annotations(set).and_then(pod_revision).unwrap_or_else(|| revision.clone()))
+    Some(template_annotations(set).and_then(read_revision).unwrap_or_else(|| revision.clone()))
 }
 
-/// The restore whose Secret and claim no pod may require once the store exists. A promoted standby keeps its pods while
-/// it has `spec.standby`, so that writers do not wait a second time. But it lets go of the claim of its source.
-pub fn restore_to_outgrow(store: &EventStore) -> Option<&RestoreFrom> {
-    store
-        .spec
-        .restore_from
-        .as_ref()
-        .filter(|from| store.spec.standby.is_none() || from.volume.is_some())
-}
-
-/// The revision of a pod. Pods of older operators lack the annotation. They count as current while the image and all
-/// annotations that existed then are unchanged.
+/// The revision of a pod.
 ///
 /// A pod without the claim for its backups is outdated when new pods have this claim. A pod with the claim stays current
 /// when the claim is deleted: its replacement would gain nothing. The same applies to the objects for archives, and to settings.
-pub fn of_pod(
-    pod: &Pod,
-    set: Option<&StatefulSet>,
-    restore: Option<&RestoreFrom>,
-) -> Option<String> {
+pub fn of_pod(pod: &Pod, set: Option<&StatefulSet>, store: &EventStore) -> Option<String> {
     if awaits_files(pod) {
         // Its replacement would start on an incomplete volume.
         return set.and_then(newest);
     }
-    let new_pod = set.and_then(|set| set.spec.as_ref()?.template.spec.as_ref());
-    if restore.is_some_and(|from| {
-        depends_on_restore(pod.spec.as_ref(), from) && !depends_on_restore(new_pod, from)
-    }) {
-        return Some("of the restore".to_owned());
-    }
     let template = set.and_then(template_annotations);
-    if let Some(revision) = pod_revision(pod.annotations()) {
-        let is_outdated =
-            [ANNOTATION_LACKS_CLAIM, ANNOTATION_LACKS_ARCHIVE, ANNOTATION_LACKS_SETTINGS]
-                .into_iter()
-                .any(|lack| {
-                    let new_pods_lack_it = template.is_some_and(|it| it.contains_key(lack));
-                    pod.annotations().contains_key(lack) && !new_pods_lack_it
-                });
-        return Some(if is_outdated { format!("{revision} incomplete") } else { revision });
+    let is_incomplete =
+        [ANNOTATION_LACKS_CLAIM, ANNOTATION_LACKS_ARCHIVE, ANNOTATION_LACKS_SETTINGS]
+            .into_iter()
+            .any(|lack| {
+                let new_pods_lack_it = template.is_some_and(|it| it.contains_key(lack));
+                pod.annotations().contains_key(lack) && !new_pods_lack_it
+            });
+    if is_incomplete {
+        return Some("incomplete".to_owned());
     }
-    if let Some(annotations) = template
-        && let Some(revision) = pod_revision(annotations)
-        && node_image(pod.spec.as_ref()) == node_image(new_pod)
-        && [ANNOTATION_CONFIGURATION, ANNOTATION_RESTART, ANNOTATION_RESTARTED_AT]
-            .iter()
-            .all(|name| pod.annotations().get(*name) == annotations.get(*name))
+    if template.is_some_and(|it| it.contains_key(ANNOTATION_POD))
+        && pod.annotations().contains_key(ANNOTATION_POD)
     {
-        return Some(revision);
+        return read_revision(pod.annotations());
     }
-    pod.labels().get(LABEL_REVISION).cloned()
+    if listed::is_current(pod, set?, store) {
+        set.and_then(newest)
+    } else {
+        Some("earlier".to_owned())
+    }
 }
 
-/// The UID of the Secret with the backup credentials of new pods.
-pub fn credentials(set: &StatefulSet) -> Option<String> {
-    template_annotations(set)?.get(ANNOTATION_CREDENTIALS).cloned()
+/// The annotations with the revision that a current pod of an earlier operator lacks. With them, it follows all changes.
+pub fn missing_annotations(
+    pod: &Pod,
+    set: &StatefulSet,
+    store: &EventStore,
+) -> Option<Annotations> {
+    if pod.annotations().contains_key(ANNOTATION_POD) || !listed::is_current(pod, set, store) {
+        return None;
+    }
+    let template = template_annotations(set)?;
+    let copy = |name: &str| Some((name.to_owned(), template.get(name)?.clone()));
+    [ANNOTATION_POD, ANNOTATION_SECRETS].into_iter().map(copy).collect()
 }
 
-fn pod_revision(annotations: &Annotations) -> Option<String> {
-    let specification = annotations.get(ANNOTATION_SPECIFICATION)?;
-    let others = [ANNOTATION_CREDENTIALS, ANNOTATION_RESTARTED_AT];
+/// The Secrets in the annotations of a pod or a template; `None` if an earlier operator has written them.
+pub fn read_secrets(annotations: &Annotations) -> Option<SecretDigests> {
+    serde_json::from_str(annotations.get(ANNOTATION_SECRETS)?).ok()
+}
+
+fn read_revision(annotations: &Annotations) -> Option<String> {
+    let pod = annotations.get(ANNOTATION_POD)?;
+    let others = [ANNOTATION_SECRETS, ANNOTATION_RESTARTED_AT];
     let others = others.iter().filter_map(|name| annotations.get(*name));
-    Some(others.fold(specification.clone(), |all, other| format!("{all} {other}")))
+    Some(others.fold(pod.clone(), |all, other| format!("{all} {other}")))
 }
 
-pub(super) fn template_annotations(set: &StatefulSet) -> Option<&Annotations> {
+pub fn template_annotations(set: &StatefulSet) -> Option<&Annotations> {
     let PodTemplateSpec { metadata, .. } = &set.spec.as_ref()?.template;
     metadata.as_ref()?.annotations.as_ref()
 }
@@ -181,6 +154,9 @@ fn awaits_files(pod: &Pod) -> bool {
 mod tests {
     use serde_json::{Value, json};
 
+    use super::super::ANNOTATION_CONFIGURATION;
+    use super::super::tests::store;
+    use super::listed::{ANNOTATION_SPECIFICATION, LABEL_REVISION};
     use super::*;
 
     fn set(annotations: &Value, image: &str) -> StatefulSet {
@@ -218,7 +194,13 @@ mod tests {
         });
         let lacks_archive =
             json!({ ANNOTATION_SPECIFICATION: "a", ANNOTATION_LACKS_ARCHIVE: "true" });
+        let derived = |pod: &str, secrets: &str| json!({ ANNOTATION_SPECIFICATION: "a", ANNOTATION_POD: pod, ANNOTATION_SECRETS: secrets });
+        let (first, changed, rotated) = (derived("p", "s"), derived("q", "s"), derived("p", "t"));
         for (pods, sets, is_current) in [
+            ((&first, "node:1"), (&first, "node:1"), true),
+            ((&first, "node:1"), (&changed, "node:1"), false),
+            ((&first, "node:1"), (&rotated, "node:1"), false),
+            ((&new, "node:1"), (&first, "node:1"), true),
             ((&new, "node:1"), (&new, "node:1"), true),
             // An admission webhook changed the image. The digest contains the specified image.
             ((&new, "mirror/node:1"), (&new, "node:1"), true),
@@ -236,7 +218,7 @@ mod tests {
         ] {
             let (pod, set) = (pod(pods.0, pods.1), set(sets.0, sets.1));
             assert_eq!(
-                of_pod(&pod, Some(&set), None) == newest(&set),
+                of_pod(&pod, Some(&set), &store(json!({}))) == newest(&set),
                 is_current,
                 "{pods:?} {sets:?}"
             );

@@ -7,25 +7,21 @@ use k8s_openapi::api::apps::v1::{
     StatefulSetUpdateStrategy,
 };
 use k8s_openapi::api::core::v1::{
-    Affinity, ConfigMapVolumeSource, Container, ContainerPort, EnvFromSource, EnvVar, EnvVarSource,
-    ObjectFieldSelector, PersistentVolumeClaim, PersistentVolumeClaimSpec,
-    PersistentVolumeClaimVolumeSource, PodAffinityTerm, PodSecurityContext, PodSpec,
-    PodTemplateSpec, SecretEnvSource, SecretVolumeSource, TopologySpreadConstraint, Volume,
-    VolumeMount, VolumeResourceRequirements, WeightedPodAffinityTerm,
+    ConfigMapVolumeSource, Container, ContainerPort, EnvVar, EnvVarSource, ObjectFieldSelector,
+    PersistentVolumeClaimVolumeSource, PodSecurityContext, PodSpec, PodTemplateSpec,
+    SecretVolumeSource, Volume, VolumeMount,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::ResourceExt;
-use reckon_crds::{
-    AntiAffinity, BACKUPS_FOLDER, EventStore, RESTORE_FOLDER, RestoreFrom, credentials, pods,
-};
+use reckon_crds::{BACKUPS_FOLDER, EventStore, RESTORE_FOLDER, RestoreFrom, pods};
 use reckon_security::files::DEFAULT_FOLDER;
 
 use super::configuration::NODE_YAML;
 use super::data::MASTER_KEYS_VOLUME;
 use super::{
-    ANNOTATION_CONFIGURATION, ANNOTATION_RESTART, CLAIM_TEMPLATE, Inputs, LABEL_STORE_UID, Names,
-    PORT_CLIENT, PORT_HTTP, PORT_PEER, had_store, labels, metadata, monitoring, pod, revision,
-    selector,
+    ANNOTATION_CONFIGURATION, ANNOTATION_RESTART, CLAIM_TEMPLATE, Inputs, Names, PORT_CLIENT,
+    PORT_HTTP, PORT_PEER, claims, credentials, had_store, labels, metadata, pod, revision,
+    scheduling, selector,
 };
 
 /// How long a node may take to transfer leadership, finish its requests and close its files, in seconds.
@@ -34,10 +30,9 @@ const TERMINATION_GRACE_S: i64 = 30;
 /// The seconds until a node must answer. Up to release 0.2.4, it opens its data first.
 const STARTUP_PROBES_MAX: i32 = 600;
 
-const HOSTNAME: &str = "kubernetes.io/hostname";
-const ZONE: &str = "topology.kubernetes.io/zone";
 const CONFIGURATION_FOLDER: &str = "/etc/reckon";
 const DATA_FOLDER: &str = "/data";
+pub(super) const BACKUPS_VOLUME: &str = "backups";
 const RESTORE_VOLUME: &str = "restore";
 const SECURITY_VOLUME: &str = "security";
 
@@ -69,39 +64,18 @@ pub fn stateful_set(inputs: Inputs<'_>, configuration_digest: &str, own: &Labels
                 },
             ),
             template: pod_template(inputs, configuration_digest, own),
-            volume_claim_templates: Some(vec![claim_template(inputs)]),
+            volume_claim_templates: Some(vec![claims::template(inputs)]),
             ..StatefulSetSpec::default()
         }),
         ..StatefulSet::default()
     }
 }
 
-fn claim_template(inputs: Inputs<'_>) -> PersistentVolumeClaim {
-    let store = inputs.store;
-    let size = inputs.claim_template.map_or(inputs.volume_size, |it| &it.size).clone();
-    let uid = inputs.claim_template.and_then(|it| it.store_uid.clone()).or_else(|| store.uid());
-    let mut claim_labels = labels(&store.name_any());
-    claim_labels.insert(LABEL_STORE_UID.to_owned(), uid.unwrap_or_default());
-    PersistentVolumeClaim {
-        metadata: ObjectMeta {
-            name: Some(CLAIM_TEMPLATE.to_owned()),
-            labels: Some(claim_labels),
-            ..ObjectMeta::default()
-        },
-        spec: Some(PersistentVolumeClaimSpec {
-            access_modes: Some(vec!["ReadWriteOnce".to_owned()]),
-            storage_class_name: store.spec.storage.storage_class_name.clone(),
-            resources: Some(VolumeResourceRequirements {
-                requests: Some(BTreeMap::from([("storage".to_owned(), size)])),
-                limits: None,
-            }),
-            ..PersistentVolumeClaimSpec::default()
-        }),
-        ..PersistentVolumeClaim::default()
-    }
-}
-
-fn pod_template(inputs: Inputs<'_>, configuration_digest: &str, own: &Labels) -> PodTemplateSpec {
+pub(super) fn pod_template(
+    inputs: Inputs<'_>,
+    configuration_digest: &str,
+    own: &Labels,
+) -> PodTemplateSpec {
     let store = inputs.store;
     let name = store.name_any();
     let asked = &store.spec.pod_metadata;
@@ -114,7 +88,6 @@ fn pod_template(inputs: Inputs<'_>, configuration_digest: &str, own: &Labels) ->
         annotations.insert(ANNOTATION_RESTART.to_owned(), restart.clone());
     }
     revision::annotate(&mut annotations, inputs, image(inputs), configuration_digest);
-    let scheduling = &store.spec.scheduling;
     PodTemplateSpec {
         metadata: Some(ObjectMeta {
             labels: Some(pod_labels),
@@ -136,14 +109,8 @@ fn pod_template(inputs: Inputs<'_>, configuration_digest: &str, own: &Labels) ->
                     fs_group_change_policy: Some("OnRootMismatch".to_owned()),
                     ..pod::security(inputs.pods.user)
                 }),
-                affinity: Some(affinity(store, own)),
-                topology_spread_constraints: Some(spread_constraints(store, own))
-                    .filter(|list| !list.is_empty()),
-                priority_class_name: scheduling.priority_class_name.clone(),
-                node_selector: Some(scheduling.node_selector.clone()).filter(|map| !map.is_empty()),
-                tolerations: Some(scheduling.tolerations.clone()).filter(|list| !list.is_empty()),
                 volumes: Some(volumes(inputs)),
-                ..PodSpec::default()
+                ..scheduling::pod(&store.spec.scheduling, own)
             },
         )),
     }
@@ -200,7 +167,7 @@ fn repositories(inputs: Inputs<'_>) -> impl Iterator<Item = RepositoryVolume<'_>
     let backup = backup.and_then(|backup| backup.volume.as_deref());
     let restore = pending_restore(store).and_then(|restore| restore.volume.as_deref());
     let backup = backup.map(|claim| RepositoryVolume {
-        name: "backups",
+        name: BACKUPS_VOLUME,
         claim,
         folder: BACKUPS_FOLDER,
         read_only: false,
@@ -269,25 +236,6 @@ pub(super) fn depends_on_restore(pod: Option<&PodSpec>, from: &RestoreFrom) -> b
         })
 }
 
-/// The Secrets with the credentials of backups and of OTLP, as environment variables. The operator does not read them. The
-/// credentials for scheduled backups are optional; those for the restore of a new store are required.
-fn variables_from_secrets(store: &EventStore) -> Vec<EnvFromSource> {
-    let restore_from = pending_restore(store);
-    // A promoted standby may still have to close its source.
-    let of_standby = store.spec.restore_from.as_ref().filter(|_| store.spec.standby.is_some());
-    let names = credentials(store.spec.backup.as_ref(), restore_from.or(of_standby));
-    let required = restore_from.and_then(|restore| restore.credentials.as_deref());
-    let secret = |name: &str| EnvFromSource {
-        secret_ref: Some(SecretEnvSource {
-            name: name.to_owned(),
-            optional: Some(required != Some(name)),
-        }),
-        ..EnvFromSource::default()
-    };
-    // Later sources have precedence.
-    monitoring::credentials(store).into_iter().chain(names.into_iter().map(secret)).collect()
-}
-
 pub(super) fn image(inputs: Inputs<'_>) -> &str {
     inputs.store.spec.image.as_deref().unwrap_or(&inputs.pods.node_image)
 }
@@ -301,8 +249,8 @@ fn container(inputs: Inputs<'_>) -> Container {
         image_pull_policy: Some("IfNotPresent".to_owned()),
         command: Some(vec!["/reckon-node".to_owned()]),
         args: Some(arguments(CONFIGURATION_FOLDER)),
-        env: Some(environment(store)),
-        env_from: Some(variables_from_secrets(store)).filter(|list| !list.is_empty()),
+        env: Some(environment(store, image(inputs))),
+        env_from: Some(credentials::sources(store, image(inputs))).filter(|list| !list.is_empty()),
         ports: Some(
             [("client", PORT_CLIENT), ("peer", PORT_PEER), ("http", PORT_HTTP)]
                 .into_iter()
@@ -329,7 +277,7 @@ pub(super) fn arguments(folder: &str) -> Vec<String> {
     vec!["run".to_owned(), "--config".to_owned(), format!("{folder}/{NODE_YAML}")]
 }
 
-fn environment(store: &EventStore) -> Vec<EnvVar> {
+fn environment(store: &EventStore, image: &str) -> Vec<EnvVar> {
     let name = store.name_any();
     let domain = pods::domain(&name, &store.namespace().unwrap_or_default());
     let value = |name: &str, value: String| EnvVar {
@@ -357,53 +305,7 @@ fn environment(store: &EventStore) -> Vec<EnvVar> {
         value("RECKON_ADVERTISE_PEER", format!("$(POD_NAME).{domain}:{PORT_PEER}")),
         value("RECKON_ADVERTISE_CLIENT", format!("$(POD_NAME).{domain}:{PORT_CLIENT}")),
     ];
+    variables.extend(credentials::restore_variable(store, image));
     variables.extend(store.spec.trusted_certificates.as_ref().map(|_| pod::trusted_variable()));
     variables
-}
-
-/// The spread constraints of the specification; by default nodes are spread evenly over zones.
-fn spread_constraints(store: &EventStore, own: &Labels) -> Vec<TopologySpreadConstraint> {
-    let selector = selector(own.clone());
-    match &store.spec.scheduling.topology_spread_constraints {
-        None => vec![TopologySpreadConstraint {
-            max_skew: 1,
-            topology_key: ZONE.to_owned(),
-            when_unsatisfiable: "ScheduleAnyway".to_owned(),
-            label_selector: Some(selector),
-            ..TopologySpreadConstraint::default()
-        }],
-        Some(asked) => asked
-            .iter()
-            .cloned()
-            .map(|mut constraint| {
-                constraint.label_selector.get_or_insert_with(|| selector.clone());
-                constraint
-            })
-            .collect(),
-    }
-}
-
-/// The affinity of the specification, with the rule that keeps the nodes on different machines.
-fn affinity(store: &EventStore, own: &Labels) -> Affinity {
-    let scheduling = &store.spec.scheduling;
-    let mut affinity = scheduling.affinity.clone().unwrap_or_default();
-    let term = PodAffinityTerm {
-        label_selector: Some(selector(own.clone())),
-        topology_key: HOSTNAME.to_owned(),
-        ..PodAffinityTerm::default()
-    };
-    match scheduling.anti_affinity {
-        AntiAffinity::Required => {
-            let apart = affinity.pod_anti_affinity.get_or_insert_default();
-            let required = &mut apart.required_during_scheduling_ignored_during_execution;
-            required.get_or_insert_default().push(term);
-        }
-        AntiAffinity::Preferred if scheduling.affinity.is_none() => {
-            let apart = affinity.pod_anti_affinity.get_or_insert_default();
-            apart.preferred_during_scheduling_ignored_during_execution =
-                Some(vec![WeightedPodAffinityTerm { weight: 100, pod_affinity_term: term }]);
-        }
-        AntiAffinity::Preferred => {}
-    }
-    affinity
 }

@@ -28,6 +28,7 @@ fn build(store: &EventStore) -> Objects {
         claim_template: None,
         volume_size: &wanted_size(store),
         credentials: None,
+        secrets: &BTreeMap::new(),
         lacks_backup_claim: false,
         lacks_archive_objects: false,
         lacks_security_files: false,
@@ -61,7 +62,12 @@ fn pods_start_together_and_restart_by_the_operator() {
 #[test]
 fn existing_claim_template_is_not_changed() {
     let store = store(json!({ "storage": { "size": "5Gi" } }));
-    let before = ClaimTemplate { size: Quantity("1Gi".to_owned()), store_uid: None };
+    let before = ClaimTemplate {
+        size: Quantity("1Gi".to_owned()),
+        class: None,
+        metadata: reckon_crds::PodMetadata::default(),
+        store_uid: None,
+    };
     let objects = Objects::build(Inputs {
         store: &store,
         shape: Shape { replicas: 3, available_min: 2 },
@@ -69,6 +75,7 @@ fn existing_claim_template_is_not_changed() {
         claim_template: Some(&before),
         volume_size: &wanted_size(&store),
         credentials: None,
+        secrets: &BTreeMap::new(),
         lacks_backup_claim: false,
         lacks_archive_objects: false,
         lacks_security_files: false,
@@ -357,8 +364,11 @@ fn pods_get_secrets_and_claims_of_backups() {
     let node = &pod["containers"][0];
     let secret =
         |name: &str, optional: bool| json!({ "secretRef": { "name": name, "optional": optional } });
-    // If two Secrets have the same key, the last one wins. The credentials for scheduled backups are optional.
-    assert_eq!(node["envFrom"], json!([secret("old-keys", false), secret("keys", true)]));
+    let mut of_restore = secret("old-keys", false);
+    of_restore["prefix"] = json!("RESTORE_");
+    assert_eq!(node["envFrom"], json!([of_restore, secret("keys", true)]));
+    let location = json!({ "name": "RESTORE_URL", "value": "file:///restore/x" });
+    assert!(node["env"].as_array().unwrap().contains(&location));
     let mounts = node["volumeMounts"].as_array().unwrap();
     assert_eq!(mounts[2], json!({ "name": "backups", "mountPath": "/backups" }));
     let restore = json!({ "name": "restore", "mountPath": "/restore", "readOnly": true });
@@ -391,8 +401,33 @@ fn pods_of_a_restored_store_need_no_backup() {
         3,
         "only configuration, security and settings"
     );
-    let annotations = |set: &Value| set["spec"]["template"]["metadata"]["annotations"].clone();
-    assert_eq!(annotations(&before), annotations(&after), "later pods have the same revision");
+    assert_ne!(revision_of(&before), revision_of(&after), "the first pods are replaced");
+    store.spec.restore_from = None;
+    assert_eq!(set(&store).0, after, "the field may leave the manifest");
+}
+
+fn revision_of(set: &Value) -> &Value {
+    &set["spec"]["template"]["metadata"]["annotations"]["reckon.dev/pod"]
+}
+
+#[test]
+fn promoted_standby_keeps_its_revision() {
+    let from = json!({ "url": "s3://old", "credentials": "keys" });
+    let mut store = store(json!({ "restoreFrom": from, "standby": {} }));
+    let (before, _) = set(&store);
+    store.status = serde_json::from_value(json!({ "clusterID": "store-uid" })).unwrap();
+    assert_eq!(revision_of(&set(&store).0), revision_of(&before));
+    store.spec.standby = None;
+    assert_ne!(revision_of(&set(&store).0), revision_of(&before));
+}
+
+/// Other digests would replace the pods of all stores at an upgrade of the operator.
+#[test]
+fn revisions_do_not_change_between_versions() {
+    let (set, _) = set(&store(json!({ "protocols": { "kurrentdb": true } })));
+    assert_eq!(revision_of(&set), "1f09398c");
+    let annotations = &set["spec"]["template"]["metadata"]["annotations"];
+    assert_eq!(annotations["reckon.dev/specification"], "e2921b65");
 }
 
 #[test]
@@ -422,7 +457,7 @@ fn pods_get_pull_secrets_identity_and_authorities() {
 fn changed_cloud_identity_changes_the_revision() {
     let revision = |annotations: Value| {
         let (set, _) = set(&store(json!({ "serviceAccount": { "annotations": annotations } })));
-        set["spec"]["template"]["metadata"]["annotations"]["reckon.dev/specification"].clone()
+        revision_of(&set).clone()
     };
     let with_role = |role: &str| revision(json!({ "eks.amazonaws.com/role-arn": role }));
     assert_ne!(with_role("a"), revision(json!({})));
@@ -441,6 +476,7 @@ fn cluster_can_assign_the_user() {
             claim_template: None,
             volume_size: &wanted_size(&store),
             credentials: None,
+            secrets: &BTreeMap::new(),
             lacks_backup_claim: false,
             lacks_archive_objects: false,
             lacks_security_files: false,

@@ -117,10 +117,9 @@ pub async fn apply(context: &Context, seen: &Observation) -> Result<Report, Erro
     let sidecar_namespaces =
         Box::pin(sidecars::publish(client, store, &plan.trusted_by_clients)).await;
     Box::pin(write_client_secrets(client, store, &mut plan, observed.now)).await?;
-    let dropped_public = (observed.files.contains_key(files::PUBLIC)
-        || !observed.public_authorities.pem().is_empty())
-        && store.metadata.generation != seen.observed.status.observed_generation;
-    if store.spec.tls.issuer_ref.is_some() || dropped_public {
+    // The change may have removed an issuer, also one that has signed nothing.
+    let is_changed = seen.observed.status.observed_generation != store.metadata.generation;
+    if store.spec.tls.issuer_ref.is_some() || is_changed {
         let requested = Box::pin(request_certificate(client, store)).await;
         if let (Err(error), Some(_)) = (requested, &store.spec.tls.issuer_ref) {
             let problem =

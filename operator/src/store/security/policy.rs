@@ -107,6 +107,14 @@ pub fn write(
             problems.push(format!("spec.access.grants[{index}]: a user needs version 0.2.3."));
             continue;
         }
+        if let Some(oidc) = &grant.to.oidc
+            && store.spec.access.oidc.iter().all(|provider| provider.issuer != oidc.issuer)
+        {
+            problems.push(format!(
+                "spec.access.grants[{index}]: issuer {} is not in spec.access.oidc.",
+                oidc.issuer
+            ));
+        }
         let mut grant = grant.clone();
         let is_newer = |action: &String| NEWER_ACTIONS.iter().any(|it| action.starts_with(it));
         if callers.has_old_nodes && grant.can.iter().any(is_newer) {

@@ -3,6 +3,7 @@
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
 use k8s_openapi::jiff::Timestamp;
 use reckon_crds::{AccessMode, EventStore, EventStoreStatus, MemberTls, SecurityStatus, condition};
+use reckon_security::files;
 
 use super::limits::FEATURE_LEVEL_OF_TLS;
 use super::plan::{Answer, Observed, Plan};
@@ -193,6 +194,12 @@ fn judge(store: &EventStore, observed: &Observed, plan: &Plan) -> Finding {
         let message = "Clients are getting the authority of your certificate. The nodes show this \
                        certificate after spec.tls.rolloverDelay.";
         (true, "RotatingCA", message.to_owned())
+    } else if observed.supplied_authority.is_none()
+        && observed.supplied.iter().any(|(file, _)| *file == files::PUBLIC)
+    {
+        let message = "All members require TLS and credentials. The Secret of your certificate has neither ca.crt nor a \
+                       chain, so clients must get its authority from elsewhere.";
+        (true, "Enforced", message.to_owned())
     } else {
         (true, "Enforced", "All members require TLS and credentials.".to_owned())
     };

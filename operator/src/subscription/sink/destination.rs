@@ -6,7 +6,7 @@ use k8s_openapi::api::core::v1::{
 };
 use prost::Message as _;
 use reckon_api::v1;
-use reckon_crds::{Postgres, Sink, SubscriptionSpec, TrustedCertificates};
+use reckon_crds::{PodMetadata, Postgres, Scheduling, Sink, SubscriptionSpec, TrustedCertificates};
 
 use super::{Inputs, verbatim};
 use crate::store::resources::{digest, pod};
@@ -46,6 +46,20 @@ impl<'a> Destination<'a> {
         match self {
             Self::Http(sink, _) => sink.trusted_certificates.as_ref(),
             Self::Postgres(postgres) => postgres.trusted_certificates.as_ref(),
+        }
+    }
+
+    pub(super) const fn pod_metadata(self) -> &'a PodMetadata {
+        match self {
+            Self::Http(sink, _) => &sink.pod_metadata,
+            Self::Postgres(postgres) => &postgres.pod_metadata,
+        }
+    }
+
+    pub(super) const fn scheduling(self) -> Option<&'a Scheduling> {
+        match self {
+            Self::Http(sink, _) => sink.scheduling.as_ref(),
+            Self::Postgres(postgres) => postgres.scheduling.as_ref(),
         }
     }
 

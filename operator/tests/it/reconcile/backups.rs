@@ -71,6 +71,64 @@ async fn followers_make_backups_immediately_and_on_schedule() {
 }
 
 #[tokio::test]
+async fn each_request_gets_a_later_backup() {
+    let mut spec = backed_up();
+    spec["backup"]["request"] = json!("first");
+    let mut cluster = Cluster::with(spec).await;
+    let request = |it: &Cluster, text: &str| {
+        it.server.change(STORE, |store| store["spec"]["backup"]["request"] = json!(text))
+    };
+    cluster
+        .reconcile_until("the first request is met", |it| it.backup()["request"] == "first")
+        .await;
+    cluster.server.change(STORE, |store| store["spec"]["backup"]["suspend"] = json!(true));
+
+    // A running backup has begun too early for the next request.
+    cluster.nodes.backups.hold_jobs();
+    request(&cluster, "second");
+    cluster
+        .reconcile_until("a backup runs", |it| it.nodes.backups.backup_ordinals().len() == 2)
+        .await;
+    assert!(cluster.has_reason("BackedUp", "BackupRequested"));
+    request(&cluster, "third");
+    cluster.nodes.backups.finish_jobs(1);
+    cluster
+        .reconcile_until("the second request is met", |it| it.backup()["request"] == "second")
+        .await;
+    cluster.nodes.backups.refuse(&[Reason::InvalidArgument]);
+    cluster.nodes.backups.finish_jobs(100);
+    cluster.reconcile_until("a backup fails", |it| it.has_reason("BackedUp", "BackupFailed")).await;
+    assert_eq!(cluster.backup()["request"], "second");
+
+    // A new request waits for no backoff, also in a new operator.
+    cluster.context = Cluster::operator(&cluster.server, &cluster.nodes);
+    request(&cluster, "fourth");
+    cluster
+        .reconcile_until("the last request is met", |it| it.backup()["request"] == "fourth")
+        .await;
+    cluster
+        .reconcile_until("the schedule is suspended", |it| {
+            it.has_reason("BackedUp", "BackupsSuspended")
+        })
+        .await;
+    assert_eq!(cluster.nodes.backups.ids(), ["backup-1", "backup-2", "backup-4"]);
+}
+
+#[tokio::test]
+async fn hibernated_store_has_no_overdue_backup() {
+    let cluster = Cluster::with(backed_up()).await;
+    cluster
+        .reconcile_until("there is a backup", |it| it.has_reason("BackedUp", "RecentBackup"))
+        .await;
+    cluster.server.change(STORE, |store| store["spec"]["hibernate"] = json!(true));
+    cluster.backdate("lastSuccess");
+    cluster
+        .reconcile_until("the store hibernates", |it| it.has_reason("Ready", "Hibernated"))
+        .await;
+    assert!(cluster.has_reason("BackedUp", "RecentBackup"));
+}
+
+#[tokio::test]
 async fn store_is_ready_without_its_backup_credentials() {
     let cluster = Cluster::with(backed_up()).await;
     cluster.server.delete(SECRET);

@@ -9,6 +9,7 @@ mod mistakes;
 mod objects;
 mod provisioning;
 mod retention;
+mod rollouts;
 mod security;
 mod velero;
 mod versions;

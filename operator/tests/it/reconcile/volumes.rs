@@ -1,4 +1,4 @@
-//! Tests of volume growth.
+//! Tests of volumes that grow or move.
 
 use super::*;
 
@@ -123,6 +123,68 @@ async fn automatic_growth_keeps_the_specification() {
     cluster.reconcile_until("the limit is reported", limited).await;
     assert!(cluster.ready(), "the store stays ready");
     cluster.expect_events(&["GrowthLimitReached"]);
+}
+
+#[tokio::test]
+async fn volumes_shrink_only_if_the_data_fits() {
+    let cluster = Cluster::on_class(on_fast("4Gi"), true).await;
+    let pods = cluster.pod_uids();
+    cluster.nodes.set_data_bytes(1 << 30);
+    cluster.server.change(STORE, |store| store["spec"]["storage"]["size"] = json!("1Gi"));
+    for _ in 0..5 {
+        cluster.step().await;
+    }
+    let stalled = cluster.condition("Stalled").unwrap();
+    assert_eq!(
+        stalled["message"],
+        "spec.storage.size is 1Gi, but the data needs at least 1463Mi, so no member moves."
+    );
+    assert_eq!((cluster.pod_uids(), cluster.template_size()), (pods, json!("4Gi")));
+
+    cluster.server.change(STORE, |store| store["spec"]["storage"]["size"] = json!("2Gi"));
+    let moved = |it: &Cluster| it.ready() && it.claim_sizes() == ["2Gi", "2Gi", "2Gi"];
+    cluster.reconcile_until("the members have moved", moved).await;
+    assert_eq!(cluster.nodes.members(), [(5, true), (6, true), (7, true)]);
+}
+
+#[tokio::test]
+async fn claims_that_a_person_changed_stay() {
+    let cluster = Cluster::on_class(on_fast("1Gi"), true).await;
+    let pods = cluster.pod_uids();
+    cluster.server.change(&format!("{CLAIMS}/data-orders-0"), |claim| {
+        claim["spec"]["storageClassName"] = json!("other");
+        claim["spec"]["resources"]["requests"]["storage"] = json!("9Gi");
+    });
+    // As in the status of an earlier operator.
+    cluster.server.change(STORE, |store| store["status"]["storage"] = json!({ "size": "1Gi" }));
+    for _ in 0..10 {
+        cluster.step().await;
+    }
+    assert_eq!((cluster.pod_uids(), cluster.ready()), (pods, true));
+    assert!(
+        cluster.condition("StorageReady").unwrap()["message"]
+            .to_string()
+            .contains("data-orders-0 is larger")
+    );
+}
+
+#[tokio::test]
+async fn corrected_class_replaces_pending_claims() {
+    let cluster = Cluster::with(json!({ "replicas": 3, "storage": on_fast("1Gi") })).await;
+    cluster.server.withhold_volumes(true);
+    for _ in 0..5 {
+        cluster.step().await;
+    }
+    cluster
+        .server
+        .change(STORE, |store| store["spec"]["storage"]["storageClassName"] = json!("right"));
+    let are_new = |it: &Cluster| {
+        it.server.list(CLAIMS).iter().all(|claim| claim["spec"]["storageClassName"] == "right")
+    };
+    cluster.reconcile_until("the claims have the class", are_new).await;
+    cluster.server.withhold_volumes(false);
+    cluster.reconcile_until("the store is ready", Cluster::ready).await;
+    assert_eq!(cluster.nodes.members(), [(1, true), (2, true), (3, true)]);
 }
 
 #[tokio::test]

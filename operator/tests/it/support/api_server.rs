@@ -11,6 +11,8 @@ use kube::Client;
 use kube::client::Body;
 use serde_json::{Value, json};
 
+use crate::fields::merge;
+
 /// The objects, shared by all clients.
 #[derive(Clone, Default)]
 pub struct ApiServer {
@@ -23,7 +25,12 @@ struct State {
     serial: u64,
     writes: u64,
     withholds_volumes: bool,
+    withheld_class: Option<String>,
     forbidden_paths: Vec<String>,
+    /// The body of the last apply of each object.
+    applied: BTreeMap<String, Value>,
+    /// The code and the message with which dry runs fail.
+    dry_run_refusal: Option<(StatusCode, String)>,
 }
 
 impl ApiServer {
@@ -89,9 +96,44 @@ impl ApiServer {
         self.lock().withholds_volumes = withholds;
     }
 
+    /// The claims of this class and their pods stay pending.
+    pub fn withhold_volumes_of_class(&self, class: &str) {
+        self.lock().withheld_class = Some(class.to_owned());
+    }
+
+    fn is_withheld(&self, claim: &Value) -> bool {
+        let state = self.lock();
+        state.withholds_volumes
+            || state
+                .withheld_class
+                .as_ref()
+                .is_some_and(|it| claim["spec"]["storageClassName"] == **it)
+    }
+
+    /// Makes all pods of the `Deployment`s available.
+    pub fn roll_out_deployments(&self, namespace: &str) {
+        let collection = format!("/apis/apps/v1/namespaces/{namespace}/deployments");
+        for mut deployment in self.list(&collection) {
+            let replicas = deployment["spec"]["replicas"].clone();
+            deployment["status"] = json!({
+                "observedGeneration": deployment["metadata"]["generation"],
+                "replicas": replicas,
+                "updatedReplicas": replicas,
+                "availableReplicas": replicas,
+            });
+            let name = deployment["metadata"]["name"].as_str().expect("a name");
+            self.create(&format!("{collection}/{name}"), deployment.clone());
+        }
+    }
+
     /// Refuses all requests for this path, as RBAC would.
     pub fn forbid(&self, path: &str) {
         self.lock().forbidden_paths.push(path.to_owned());
+    }
+
+    /// Sets how dry runs fail.
+    pub fn refuse_dry_runs(&self, refusal: Option<(StatusCode, &str)>) {
+        self.lock().dry_run_refusal = refusal.map(|(code, message)| (code, message.to_owned()));
     }
 
     /// Deletes an object, as a user would.
@@ -122,7 +164,11 @@ impl ApiServer {
         }
         for pod in self.list(&format!("{core}/pods")) {
             let name = pod["metadata"]["name"].as_str().expect("a name");
-            let orphan = pod["metadata"]["ownerReferences"].is_null();
+            // A `StatefulSet` also adopts the pods beyond its number.
+            let has_set = |set: &Value| {
+                name.rsplit_once('-').is_some_and(|(of, _)| set["metadata"]["name"] == of)
+            };
+            let orphan = pod["metadata"]["ownerReferences"].is_null() && !sets.iter().any(has_set);
             if !orphan && !wanted.iter().any(|wanted| wanted == name) {
                 self.delete(&format!("{core}/pods/{name}"));
             }
@@ -132,7 +178,7 @@ impl ApiServer {
             let name = claim["metadata"]["name"].as_str().expect("a name");
             let capacity = claim["spec"]["resources"]["requests"].clone();
             if claim["status"]["capacity"] != capacity {
-                let status = if self.lock().withholds_volumes {
+                let status = if self.is_withheld(&claim) {
                     json!({ "phase": "Pending" })
                 } else {
                     json!({ "phase": "Bound", "capacity": capacity })
@@ -175,7 +221,7 @@ impl ApiServer {
             }
             Some(_) => {}
         }
-        if self.lock().withholds_volumes {
+        if self.is_withheld(&self.get(&claim).unwrap_or_default()) {
             return;
         }
         let condition = if ready(name) { "True" } else { "False" };
@@ -225,6 +271,10 @@ impl State {
                 }
             },
             "PATCH" => self.patch(object, sub, query, body),
+            "POST" if query.contains("dryRun") => match &self.dry_run_refusal {
+                Some((code, message)) => refusal(*code, message),
+                None => refusal(StatusCode::CONFLICT, "AlreadyExists"),
+            },
             "POST" => {
                 let name = body["metadata"]["name"].as_str().expect("a name").to_owned();
                 self.writes += 1;
@@ -280,6 +330,7 @@ impl State {
         let apply = query.contains("fieldManager");
         let Some(mut object) = self.objects.get(path).cloned() else {
             return if apply && !sub {
+                self.applied.insert(path.to_owned(), body.clone());
                 (StatusCode::CREATED, self.store(path, body))
             } else {
                 refusal(StatusCode::NOT_FOUND, "NotFound")
@@ -303,6 +354,9 @@ impl State {
             object["status"] = body["status"].take();
         } else {
             // An apply removes the fields that its manager no longer sends.
+            if apply && let Some(before) = self.applied.insert(path.to_owned(), body.clone()) {
+                remove_fields(&mut object, &before, &body);
+            }
             let annotations = object.pointer_mut("/spec/template/metadata/annotations");
             if apply && let Some(Value::Object(annotations)) = annotations {
                 annotations.retain(|name, _| !name.starts_with("reckon.dev/"));
@@ -385,18 +439,14 @@ fn refusal(code: StatusCode, reason: &str) -> (StatusCode, Value) {
     (code, status)
 }
 
-/// Merges `over` into `base`, object by object; null removes a field.
-fn merge(base: &mut Value, over: Value) {
-    match (base, over) {
-        (Value::Object(base), Value::Object(over)) => {
-            for (key, value) in over {
-                if value.is_null() {
-                    base.remove(&key);
-                } else {
-                    merge(base.entry(key).or_insert(Value::Null), value);
-                }
-            }
+/// Removes the fields that an earlier apply has set and the next one lacks.
+fn remove_fields(object: &mut Value, before: &Value, next: &Value) {
+    let (Some(object), Some(before)) = (object.as_object_mut(), before.as_object()) else { return };
+    for (key, value) in before {
+        match (object.get_mut(key), next.get(key)) {
+            (Some(inner), Some(next)) => remove_fields(inner, value, next),
+            (Some(_), None) if key != "uid" => drop(object.remove(key)),
+            _ => {}
         }
-        (base, over) => *base = over,
     }
 }

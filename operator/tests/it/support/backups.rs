@@ -32,6 +32,8 @@ struct State {
     pruned: Vec<PruneBackupsRequest>,
     restored: Vec<RestoreRequest>,
     origin: Option<OriginStatus>,
+    /// The ordinal of a node that cannot list the backups.
+    locked_out: Option<usize>,
 }
 
 impl Default for FakeBackups {
@@ -70,6 +72,10 @@ impl FakeBackups {
             bytes: 70,
             ..Backup::default()
         });
+    }
+
+    pub fn lock_out(&self, ordinal: Option<usize>) {
+        self.lock().locked_out = ordinal;
     }
 
     pub fn ids(&self) -> Vec<String> {
@@ -159,6 +165,9 @@ impl Backups for Node {
         &self,
         _: Request<ListBackupsRequest>,
     ) -> Result<Response<ListBackupsResponse>, Status> {
+        if self.store.backups.lock().locked_out == Some(self.ordinal) {
+            return Err(Status::unavailable("the access key is unknown"));
+        }
         let backups = self.store.backups.lock().kept.clone();
         Ok(Response::new(ListBackupsResponse { backups, ..ListBackupsResponse::default() }))
     }

@@ -2,6 +2,7 @@
 
 pub mod api_server;
 pub mod backups;
+pub mod definitions;
 pub mod nodes;
 pub mod retention;
 pub mod subscriptions;

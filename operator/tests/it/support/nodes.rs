@@ -9,7 +9,10 @@ use reckon_api::Reason;
 use reckon_api::testing::Checkup;
 use reckon_api::testing::partial::backups_server::BackupsServer;
 use reckon_api::testing::partial::cluster_server::{Cluster, ClusterServer};
+use reckon_api::testing::partial::keys_server::KeysServer;
+use reckon_api::testing::partial::links_server::LinksServer;
 use reckon_api::testing::partial::scavenge_server::ScavengeServer;
+use reckon_api::testing::partial::schemas_server::SchemasServer;
 use reckon_api::testing::partial::subscriptions_server::SubscriptionsServer;
 use reckon_api::v1::*;
 use tokio::net::TcpListener;
@@ -18,6 +21,7 @@ use tonic::{Request, Response, Status};
 
 use super::api_server::ApiServer;
 use super::backups::FakeBackups;
+use super::definitions::FakeDefinitions;
 use super::retention::FakeRetention;
 use super::subscriptions::FakeSubscriptions;
 
@@ -31,6 +35,7 @@ pub struct FakeStore {
     pub subscriptions: FakeSubscriptions,
     pub backups: FakeBackups,
     pub retention: FakeRetention,
+    pub definitions: FakeDefinitions,
     /// The results of the nodes' consistency checks.
     pub health: Checkup,
     state: Arc<Mutex<State>>,
@@ -50,6 +55,9 @@ struct State {
     unreachable: BTreeSet<usize>,
     /// How often the volume of an ordinal was replaced by an empty one.
     emptied: BTreeMap<usize, u32>,
+    /// The UID of the claim with which an ordinal has last answered.
+    claims: BTreeMap<usize, String>,
+    data_bytes: u64,
     /// The feature level; 0 counts as the first.
     level: u32,
     /// Ordinals of nodes of the previous version, which supports only the first feature level and does not report it.
@@ -94,6 +102,7 @@ impl FakeStore {
             subscriptions: FakeSubscriptions::default(),
             backups: FakeBackups::default(),
             retention: FakeRetention::default(),
+            definitions: FakeDefinitions::default(),
             health: Checkup::start([Ok(ConsistencyResult::Healthy)]).await,
             state: Arc::default(),
         };
@@ -105,6 +114,9 @@ impl FakeStore {
                     .add_service(BackupsServer::new(node))
                     .add_service(SubscriptionsServer::new(store.subscriptions.clone()))
                     .add_service(ScavengeServer::new(store.retention.clone()))
+                    .add_service(KeysServer::new(store.definitions.clone()))
+                    .add_service(LinksServer::new(store.definitions.clone()))
+                    .add_service(SchemasServer::new(store.definitions.clone()))
                     .add_service(store.health.service())
                     .serve_with_incoming(TcpListenerStream::new(listener)),
             );
@@ -180,6 +192,22 @@ impl FakeStore {
     /// Sets the total and available bytes of every node's file system.
     pub fn fill(&self, total: u64, available: u64) {
         self.lock().disk = Some((total, available));
+    }
+
+    /// Empties all volumes.
+    pub fn forget_store(&self) {
+        let mut state = self.lock();
+        *state = State { level: state.level, ..State::default() };
+    }
+
+    /// Sets the size of every node's data.
+    pub fn set_data_bytes(&self, bytes: u64) {
+        self.lock().data_bytes = bytes;
+    }
+
+    /// Sets the feature level, also beyond [`LEVEL_MAX`].
+    pub fn set_level(&self, level: u32) {
+        self.lock().level = level;
     }
 
     /// Makes another member the leader, and returns its ordinal.
@@ -258,9 +286,19 @@ impl Cluster for Node {
         let name = format!("orders-{}", self.ordinal);
         let pod = self.server.get(&format!("/api/v1/namespaces/shop/pods/{name}"));
         let pod = pod.ok_or_else(|| Status::unavailable("no such pod"))?;
-        let state = self.store.lock();
+        let mut state = self.store.lock();
         if state.unreachable.contains(&self.ordinal) {
             return Err(Status::unavailable("the node does not answer"));
+        }
+        let claim =
+            self.server.get(&format!("/api/v1/namespaces/shop/persistentvolumeclaims/data-{name}"));
+        let claim = claim.unwrap_or_default()["metadata"]["uid"].to_string();
+        let is_new =
+            state.claims.insert(self.ordinal, claim.clone()).is_some_and(|before| before != claim);
+        let was_removed = |id: &u64| state.members.iter().all(|member| member.node_id != *id);
+        if is_new && state.nodes.get(&self.ordinal).is_some_and(was_removed) {
+            state.nodes.remove(&self.ordinal);
+            *state.emptied.entry(self.ordinal).or_default() += 1;
         }
         let emptied = state.emptied.get(&self.ordinal).copied().unwrap_or(0);
         let disk = state.disk.map(|(total, available)| {
@@ -275,9 +313,13 @@ impl Cluster for Node {
         let old = state.old.contains(&self.ordinal);
         Ok(Response::new(StatusResponse {
             feature_level: if old { 0 } else { state.level.max(1) },
-            feature_level_max: if old { 0 } else { LEVEL_MAX },
+            feature_level_max: if old { 0 } else { LEVEL_MAX.max(state.level) },
             volume_id: format!("volume-{}-{emptied}", self.ordinal),
-            bytes: disk.into_iter().flatten().collect(),
+            bytes: disk
+                .into_iter()
+                .flatten()
+                .chain([("records".to_owned(), state.data_bytes)])
+                .collect(),
             node_id,
             cluster_id: if node_id == 0 { String::new() } else { state.cluster_id.clone() },
             pod_uid: pod["metadata"]["uid"].as_str().unwrap_or_default().to_owned(),

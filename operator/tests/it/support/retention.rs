@@ -18,7 +18,11 @@ impl FakeRetention {
     }
 
     pub fn rules(&self) -> Vec<RetentionRule> {
-        self.lock().retention.clone().unwrap_or_default().rules
+        self.retention().rules
+    }
+
+    pub fn retention(&self) -> Retention {
+        self.lock().retention.clone().unwrap_or_default()
     }
 
     /// Sets the report of the last pass.

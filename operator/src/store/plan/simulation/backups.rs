@@ -27,7 +27,7 @@ pub(super) struct Backups {
     pub wanted: bool,
     /// The specification has `restoreFrom`.
     pub restore: bool,
-    made: Vec<BackupMade>,
+    pub made: Vec<BackupMade>,
     working: Option<NodeJob>,
     /// The job as the operator process remembers it.
     pub job: Option<Job>,
@@ -61,6 +61,7 @@ impl World {
             keep: None,
             window: None,
             suspend: false,
+            request: None,
             missing_secret: None,
             missing_claim: None,
         })
@@ -78,8 +79,11 @@ impl World {
             Action::BackUp { pod, .. } => {
                 assert!(self.status.cluster_id.is_some(), "a store is backed up before it exists");
                 let (pod, moment) = (pod.clone(), Timestamp::from_second(self.clock).unwrap());
-                let running =
-                    reckon_crds::BackupRunning { pod: pod.clone(), started_at: Time(moment) };
+                let running = reckon_crds::BackupRunning {
+                    pod: pod.clone(),
+                    started_at: Time(moment),
+                    request: None,
+                };
                 self.status.backup.get_or_insert_default().running = Some(running);
                 self.begin(JobKind::BackUp, &pod, None);
             }

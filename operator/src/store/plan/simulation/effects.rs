@@ -16,6 +16,7 @@ impl World {
         if self.set.is_none() {
             // The new `StatefulSet` adopts the pods of the previous one.
             self.set_bytes = self.volume_bytes();
+            self.set_class = self.class;
         }
         if self.set_minor != self.minor {
             self.set_minor = self.minor;
@@ -111,19 +112,12 @@ impl World {
             | Action::RecordBackup { .. }
             | Action::ForgetJob => return self.handle_backup_action(action),
             Action::RestartPod { pod, uid } => return self.restart_pod(pod, uid),
-            Action::DeleteClaim { claim, uid } => {
-                let ordinal: i32 = claim.strip_prefix("data-store-").unwrap().parse().unwrap();
-                let lost = self.volumes[&ordinal].lost;
-                assert!(lost || !self.pods.contains_key(&ordinal), "a mounted volume is deleted");
-                assert_eq!(self.member_at(ordinal), None, "a member's volume is deleted");
-                assert_eq!(self.volumes[&ordinal].claim_uid, *uid);
-                self.volumes.remove(&ordinal);
-            }
+            Action::DeleteClaim { claim, uid } => self.delete_claim(claim, uid),
             Action::RecordGrowth { .. } | Action::GrowClaim { .. } => self.grow_volumes(action),
             Action::ReplaceSet { .. } => {
                 assert!(self.set.take().is_some(), "no StatefulSet to replace");
                 assert!(
-                    self.has_quorum() || self.hibernate,
+                    self.has_quorum() || self.hibernate || self.status.cluster_id.is_none(),
                     "a StatefulSet is replaced without a quorum"
                 );
             }
@@ -133,6 +127,23 @@ impl World {
             }
         }
         true
+    }
+
+    fn delete_claim(&mut self, claim: &str, uid: &str) {
+        let ordinal: i32 = claim.strip_prefix("data-store-").unwrap().parse().unwrap();
+        assert_eq!(self.member_at(ordinal), None, "a member's volume is deleted");
+        let wanted_bytes = self.volume_bytes();
+        let volume = self.volumes.get_mut(&ordinal).expect("a volume to delete");
+        assert_eq!(volume.claim_uid, uid);
+        if volume.lost || !self.pods.contains_key(&ordinal) {
+            self.volumes.remove(&ordinal);
+        } else {
+            assert!(
+                volume.class != self.class || volume.requested_bytes > wanted_bytes,
+                "a mounted volume is deleted"
+            );
+            volume.deleting = true;
+        }
     }
 
     fn grow_volumes(&mut self, action: &Action) {
@@ -164,8 +175,8 @@ impl World {
 
     /// The target size of the volumes, in bytes.
     pub(super) fn volume_bytes(&self) -> u128 {
-        let grown = self.status.storage.as_ref().and_then(|storage| storage.grown_to.as_ref());
-        self.size_bytes.max(grown.and_then(bytes).unwrap_or(0))
+        let grown = grown_size(self.status.storage.as_ref(), self.size_bytes);
+        grown.and_then(bytes).unwrap_or(self.size_bytes)
     }
 
     fn initialise(&mut self, pod: &str, cluster_id: &str, volume_id: &str) -> bool {
@@ -259,7 +270,10 @@ impl World {
                 }
                 let (claim_uid, made_for) = (volume.claim_uid.clone(), volume.made_for.clone());
                 let (requested, capacity) = (volume.requested_bytes, volume.capacity_bytes);
-                *volume = Volume::empty(claim_uid, id, made_for, requested);
+                *volume = Volume {
+                    class: volume.class,
+                    ..Volume::empty(claim_uid, id, made_for, requested)
+                };
                 volume.capacity_bytes = capacity;
                 self.pods.get_mut(&ordinal).expect("its pod").up = false;
             }

@@ -5,7 +5,7 @@ use reckon_crds::RemediationKind;
 
 use super::*;
 
-fn input() -> impl Strategy<Value = Input> {
+pub(super) fn input() -> impl Strategy<Value = Input> {
     let ordinal = 0..7_i32;
     prop_oneof![
         10 => (0..5_usize).prop_map(Input::Reconcile),
@@ -20,6 +20,7 @@ fn input() -> impl Strategy<Value = Input> {
         1 => (0..7_i32).prop_map(Input::LoseMachine),
         1 => (0..80_u32).prop_map(|mib| Input::Resize(u128::from(mib) << 20)),
         1 => (0..7_i32, 50..100_u64).prop_map(|(ordinal, percent)| Input::Fill(ordinal, percent)),
+        1 => prop_oneof![Just(FIRST_CLASS), Just("fast"), Just("cheap")].prop_map(Input::Class),
         2 => (0..7_i32).prop_map(Input::FinishResize),
         1 => (0..4_u64).prop_map(Input::Image),
         3 => any::<bool>().prop_map(Input::FinishJob),
@@ -60,7 +61,7 @@ proptest! {
 }
 
 /// Runs a store of `replicas` until it has settled.
-fn settled(replicas: i32) -> World {
+pub(super) fn settled(replicas: i32) -> World {
     let mut world = World::new(replicas, ReclaimPolicy::Delete);
     world.run_until_settled();
     world.check_settled();
@@ -191,6 +192,75 @@ fn full_volumes_grow_up_to_their_limit() {
     world.handle(&Input::Scale(3));
     world.run_until_settled();
     assert!(world.volumes.values().all(|volume| volume.requested_bytes == SIZE_BYTES_MAX));
+}
+
+#[test]
+fn move_keeps_the_number_of_voters() {
+    for replicas in [1, 3, 7] {
+        for change in [Input::Class("fast"), Input::Resize(SIZE_BYTES)] {
+            for effects in [2, 3, usize::MAX] {
+                let mut world = World::new(replicas, ReclaimPolicy::Retain);
+                world.size_bytes = 2 * SIZE_BYTES;
+                world.run_until_settled();
+                let before = world.voters();
+                world.handle(&change);
+                for turn in 0..600 {
+                    world.start_all();
+                    world.elect_leader();
+                    world.reconcile(if turn % 5 == 4 { usize::MAX } else { effects });
+                    assert!(world.voters().len() >= before.len(), "{change:?}: {world:#?}");
+                }
+                world.run_until_settled();
+                world.check_settled();
+                assert!(world.voters().iter().all(|voter| !before.contains(voter)));
+                assert_eq!(world.volumes.len(), before.len(), "the spare claim is deleted");
+                assert!(world.volumes.values().all(|it| it.requested_bytes == world.size_bytes));
+                assert_eq!(world.status.storage.unwrap().spare_claim, None);
+            }
+        }
+    }
+}
+
+#[test]
+fn move_can_be_reverted_after_each_step() {
+    for steps in 0..60 {
+        let mut world = settled(3);
+        world.handle(&Input::Class("fast"));
+        for _ in 0..steps {
+            world.start_all();
+            world.elect_leader();
+            world.reconcile(usize::MAX);
+        }
+        world.handle(&Input::Class(FIRST_CLASS));
+        world.run_until_settled();
+        world.check_settled();
+        assert_eq!(world.volumes.len(), 3, "after {steps} steps");
+    }
+}
+
+#[test]
+fn retained_claim_moves_when_it_is_used_again() {
+    let mut world = World::new(7, ReclaimPolicy::Retain);
+    world.run_until_settled();
+    for change in [Input::Scale(3), Input::Class("fast"), Input::Scale(7)] {
+        world.handle(&change);
+        world.run_until_settled();
+        world.check_settled();
+    }
+}
+
+#[test]
+fn volume_that_never_works_costs_no_member() {
+    let mut world = settled(3);
+    let voters = world.voters();
+    world.handle(&Input::Class("misspelt"));
+    for _ in 0..50 {
+        world.reconcile(usize::MAX);
+    }
+    assert_eq!((world.voters(), world.pods.len()), (voters.clone(), 4));
+    world.handle(&Input::Class(FIRST_CLASS));
+    world.run_until_settled();
+    assert_eq!((world.voters(), world.volumes.len()), (voters, 3));
 }
 
 #[test]

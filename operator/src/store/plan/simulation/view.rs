@@ -64,6 +64,7 @@ impl World {
                     role_label: pod.label.map(str::to_owned),
                     start_problem: None,
                     damage: None,
+                    obstacle: None,
                     node,
                 }
             })
@@ -98,6 +99,8 @@ impl World {
                 update_revision: Some(self.revision.to_string()),
                 deleting: false,
                 claim_bytes: self.set_bytes,
+                claim_class: Some(self.set_class.to_owned()),
+                claim_metadata: PodMetadata::default(),
                 image: Some(image(self.set_minor)),
             }),
             pods,
@@ -119,8 +122,9 @@ impl World {
                 name: format!("data-store-{ordinal}"),
                 uid: volume.claim_uid.clone(),
                 ordinal: *ordinal,
-                deleting: false,
+                deleting: volume.deleting,
                 had_store: false,
+                class: Some(volume.class.to_owned()),
                 made_for: Some(volume.made_for.clone()),
                 requested_bytes: volume.requested_bytes,
                 capacity_bytes: volume.capacity_bytes,
@@ -146,6 +150,8 @@ impl World {
             reclaim_policy: self.reclaim,
             storage_bytes: self.size_bytes,
             storage_size: quantity(self.size_bytes),
+            storage_class: Some(self.class.to_owned()),
+            claim_metadata: PodMetadata::default(),
             auto_grow: Some(AutoGrow {
                 threshold_percent: 80,
                 step: GrowthStep::Percent(50),

@@ -21,6 +21,7 @@ fn hourly() -> Observed {
         keep: None,
         window: None,
         suspend: false,
+        request: None,
         missing_secret: None,
         missing_claim: None,
     });
@@ -49,7 +50,8 @@ fn backup(id: &str, at: &str) -> BackupMade {
 
 fn failed(observed: &mut Observed, at: &str, attempts: i32) {
     let (time, message, url) = (Time(moment(at)), "no".to_owned(), URL.to_owned());
-    status(observed).last_failure = Some(BackupFailure { time, url, message, attempts });
+    status(observed).last_failure =
+        Some(BackupFailure { time, url, message, attempts, request: None });
 }
 
 fn job(kind: JobKind, ended: Option<Result<Option<BackupMade>, Failure>>) -> Job {
@@ -148,7 +150,7 @@ fn existing_backups_are_listed_first() {
     // A backup was running whose job this operator process does not have.
     let mut observed = hourly();
     let started_at = Time(observed.now);
-    status(&mut observed).running = Some(BackupRunning { pod: name(1), started_at });
+    status(&mut observed).running = Some(BackupRunning { pod: name(1), started_at, request: None });
     check(&observed, &["LookUpBackups"], "NoBackupYet", None);
     failed(&mut observed, "2026-11-28T12:00:10Z", 1);
     check(&observed, &[], "BackupFailed", Some("2026-11-28T12:01:10Z"));

@@ -63,8 +63,13 @@ fn pending_claim_names_its_unschedulable_pod() {
 }
 
 #[test]
-fn deletion_is_advised_only_without_data() {
-    assert!(plan(&new_store(missing(), 60)).verdict.message.contains("delete the store"));
+fn missing_class_is_named_with_its_field() {
+    assert!(
+        plan(&new_store(missing(), 60))
+            .verdict
+            .message
+            .contains("correct spec.storage.storageClassName")
+    );
     let mut observed = formed(3, 1);
     make_pending(&mut observed, 1, missing(), 1);
     make_pending(&mut observed, 2, missing(), 60);

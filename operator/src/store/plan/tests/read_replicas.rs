@@ -105,3 +105,37 @@ fn level_waits_for_replicas_without_a_failure() {
     }
     check(&observed, &["RaiseFeatureLevel"], reason::READY);
 }
+
+#[test]
+fn replicas_are_replaced_singly_after_the_voters() {
+    let mut observed = with_replicas(Some(2), formed(3, 3));
+    for pod in observed.read_replicas.pods.iter_mut().chain(&mut observed.pods[..1]) {
+        pod.revision = Some("old".to_owned());
+    }
+    check_replicas(&observed, ReplicaShape::Pods(2), &[], "waits for its replacement");
+    observed.pods[0].revision = Some("new".to_owned());
+    check_replicas(&observed, ReplicaShape::Pods(2), &["RestartPod"], "");
+    observed.read_replicas.pods[1].revision = Some("new".to_owned());
+    observed.read_replicas.pods[1].ready = false;
+    check_replicas(&observed, ReplicaShape::Pods(2), &[], "has not caught up");
+    observed.read_replicas.pods[1].ready = true;
+    observed.read_replicas.pods[0].obstacle = Some(Obstacle::Lasting("a quota".to_owned()));
+    check_replicas(&observed, ReplicaShape::Pods(2), &[], "could not do its work: a quota");
+}
+
+#[test]
+fn replicas_move_after_the_voters() {
+    let mut observed = with_replicas(Some(2), formed(3, 3));
+    let fast = Some("fast".to_owned());
+    observed.desired.storage_class.clone_from(&fast);
+    observed.status.storage =
+        Some(StorageStatus { accepted_class: Some(String::new()), ..Default::default() });
+    check_replicas(&observed, ReplicaShape::Pods(2), &["ReplaceSet"], "");
+    for set in [&mut observed.set, &mut observed.read_replicas.set] {
+        set.as_mut().unwrap().claim_class.clone_from(&fast);
+    }
+    check_replicas(&observed, ReplicaShape::Pods(2), &[], "");
+    observed.claims.iter_mut().for_each(|claim| claim.class.clone_from(&fast));
+    check_replicas(&observed, ReplicaShape::Pods(2), &["DeleteClaim", "RestartPod"], "");
+    assert_eq!(check(&observed, &[], reason::READY).storage.reason, reason::MOVING_VOLUMES);
+}

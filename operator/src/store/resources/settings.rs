@@ -1,8 +1,7 @@
 //! Limits a wrong `spec.config` to one voter. Only a node of the store's version can check the settings.
 //!
-//! Each voter reads them from an annotation of its own pod, so a container restarts with those that it had. While a node
-//! fails with new settings, new pods get the previous ones. Read replicas read the `ConfigMap`: Kubernetes would replace
-//! them for any change of their template.
+//! Each node reads them from an annotation of its own pod, so a container restarts with those that it had. While a voter
+//! fails with new settings, new pods get the previous ones.
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{
