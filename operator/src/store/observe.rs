@@ -28,6 +28,7 @@ use members::{
     report_majority,
 };
 use obstacles::Rollout;
+use reckon_api::v1;
 use reckon_crds::EventStore;
 use reckon_crds::pods::{as_selector_text, member_labels};
 use retention::ask_for_retention;
@@ -110,42 +111,9 @@ pub async fn observe(
     let mut replicas = replicas?;
     let security = security::Seen::new(authority, &pods.items, &claims.items, &addresses, &answers)
         .with_read_replicas(&replica_pods, &replicas.addresses, &replicas.answers);
-    let cluster_id = store.status.as_ref().and_then(|status| status.cluster_id.clone());
-    let (membership, checked, leader_has_commits, retention) = tokio::join!(
-        ask_for_membership(context, cluster_id.as_deref(), &addresses, &answers),
-        ask_for_consistency(context, cluster_id.as_deref(), &addresses, &answers),
-        ask_for_fenced_commits(context, cluster_id.as_deref(), &addresses, &answers),
-        ask_for_retention(context, &store, &addresses, &answers),
-    );
-
-    let nodes = answers
-        .iter()
-        .zip(leader_has_commits)
-        .map(|(answer, leader_has_commits)| {
-            answer.as_ref().map(|answer| NodeView { leader_has_commits, ..node_view(answer) })
-        })
-        .collect();
-    // The planner's rules run here because the next requests depend on whether the store has a valid leader.
-    let received = Answers { nodes, membership, checked, retention };
     let Answers { nodes, membership, checked, retention } =
-        received.discard_superseded(cluster_id.as_deref());
-    report_majority(context, &addresses, &answers, membership.is_some()).await;
-    let status = store.status.clone().unwrap_or_default();
-    let leaderless = membership.is_none() && may_have_lost_quorum(&status, Timestamp::now());
-    let holdings = if leaderless {
-        ask_for_holdings(context, cluster_id.as_deref(), &addresses, &answers).await
-    } else {
-        vec![None; answers.len()]
-    };
-
-    let node = |uid: &str| {
-        let position = addresses.iter().position(|address| address.uid == uid)?;
-        let view = nodes[position].clone()?;
-        Some(match holdings[position] {
-            Some(whole) => with_end_of_whole_log(view, whole),
-            None => view,
-        })
-    };
+        Box::pin(ask_members(context, &store, &addresses, &answers)).await;
+    let node = |uid: &str| nodes[addresses.iter().position(|address| address.uid == uid)?].clone();
     let mut pod_views: Vec<PodView> = pods
         .iter()
         .filter_map(|pod| pod_view(&store, name, set.as_ref(), pod, node(&pod.uid()?)))
@@ -167,7 +135,7 @@ pub async fn observe(
     let observed = Observed {
         now: Timestamp::now(),
         desired: desired(&store, &context.pods.node_image, missing),
-        status,
+        status: store.status.clone().unwrap_or_default(),
         set: refusals::view_with_refusal(client, set.as_ref(), &pod_views).await,
         pods: pod_views,
         claims: claim_views,
@@ -193,6 +161,43 @@ pub async fn observe(
         security,
         definitions: None,
     }))
+}
+
+/// Makes the calls that follow from the status of the nodes.
+async fn ask_members(
+    context: &Context,
+    store: &EventStore,
+    addresses: &[Address],
+    answers: &[Option<v1::StatusResponse>],
+) -> Answers {
+    let status = store.status.clone().unwrap_or_default();
+    let cluster_id = status.cluster_id.as_deref();
+    let (membership, checked, leader_has_commits, retention) = tokio::join!(
+        ask_for_membership(context, cluster_id, addresses, answers),
+        ask_for_consistency(context, cluster_id, addresses, answers),
+        ask_for_fenced_commits(context, cluster_id, addresses, answers),
+        ask_for_retention(context, store, addresses, answers),
+    );
+    let nodes = answers
+        .iter()
+        .zip(leader_has_commits)
+        .map(|(answer, leader_has_commits)| {
+            answer.as_ref().map(|answer| NodeView { leader_has_commits, ..node_view(answer) })
+        })
+        .collect();
+    // The planner's rules run here because the next requests depend on whether the store has a valid leader.
+    let mut valid =
+        Answers { nodes, membership, checked, retention }.discard_superseded(cluster_id);
+    report_majority(context, addresses, answers, valid.membership.is_some()).await;
+    if valid.membership.is_none() && may_have_lost_quorum(&status, Timestamp::now()) {
+        let holdings = ask_for_holdings(context, cluster_id, addresses, answers).await;
+        for (node, whole) in valid.nodes.iter_mut().zip(holdings) {
+            if let Some(whole) = whole {
+                *node = node.take().map(|view| with_end_of_whole_log(view, whole));
+            }
+        }
+    }
+    valid
 }
 
 fn find_inherited_pods(rollout: Rollout<'_>) -> impl Iterator<Item = ObjectMeta> {

@@ -69,12 +69,15 @@ async fn check_groups(resource: Resource, groups: &[Group], objects: &[Value]) {
     for group in groups {
         let cluster = Simulated::start(objects).await;
         if resource == Resource::Subscription {
-            cluster.apply(Resource::Store, &Resource::Store.smallest_spec()).await.unwrap();
+            cluster
+                .apply(Resource::Store, &Resource::Store.smallest_spec())
+                .await
+                .expect("a store");
             for _ in 0..20 {
                 cluster.step().await;
             }
         }
-        failures.extend(walk(&cluster, resource, group).await.unwrap());
+        failures.extend(walk(&cluster, resource, group).await.expect("a walk"));
     }
     assert!(failures.is_empty(), "{}", failures.join("\n"));
 }
@@ -116,10 +119,10 @@ impl Simulated {
         server.create("/openid/v1/jwks", json!({ "keys": [] }));
         for mut object in objects.iter().cloned() {
             for (key, text) in object["stringData"].take().as_object().into_iter().flatten() {
-                object["data"][key] = json!(ByteString(text.as_str().unwrap().into()));
+                object["data"][key] = json!(ByteString(text.as_str().expect("a text").into()));
             }
-            let plural = object["kind"].as_str().unwrap().to_lowercase() + "s";
-            let name = object["metadata"]["name"].as_str().unwrap();
+            let plural = object["kind"].as_str().expect("a kind").to_lowercase() + "s";
+            let name = object["metadata"]["name"].as_str().expect("a name");
             server.create(&format!("/api/v1/namespaces/shop/{plural}/{name}"), object.clone());
         }
         server.withhold_volumes_of_class("misspelt");
@@ -139,7 +142,7 @@ impl Simulated {
             subscription::controller::Context::new(Arc::clone(&stores), Duration::from_hours(1));
         subscriptions.store_age_max = Duration::ZERO;
         let schemas = [Resource::Store, Resource::Subscription]
-            .map(|it| jsonschema::draft4::new(&schema(it)).unwrap());
+            .map(|it| jsonschema::draft4::new(&schema(it)).expect("a schema"));
         Self { server, nodes, stores, subscriptions: Arc::new(subscriptions), schemas }
     }
 

@@ -76,7 +76,7 @@ async fn each_request_gets_a_later_backup() {
     spec["backup"]["request"] = json!("first");
     let mut cluster = Cluster::with(spec).await;
     let request = |it: &Cluster, text: &str| {
-        it.server.change(STORE, |store| store["spec"]["backup"]["request"] = json!(text))
+        it.server.change(STORE, |store| store["spec"]["backup"]["request"] = json!(text));
     };
     cluster
         .reconcile_until("the first request is met", |it| it.backup()["request"] == "first")

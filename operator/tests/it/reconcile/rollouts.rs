@@ -92,7 +92,7 @@ async fn wrong_master_key_reaches_one_pod() {
     let before = cluster.pod_uids();
     cluster.nodes.definitions.set_master_key_missing(&["orders-2"]);
     cluster.server.change(STORE, |store| {
-        store["spec"]["encryption"]["masterKeySecret"] = json!("backup-keys")
+        store["spec"]["encryption"]["masterKeySecret"] = json!("backup-keys");
     });
     cluster.expect_refusal("orders-2 lacks master key first", &before, 2).await;
 }

@@ -69,25 +69,6 @@ impl World {
                 }
             })
             .collect();
-        let latched = self.status.cluster_id.is_some();
-        let membership = self.raft.as_ref().filter(|_| latched).and_then(|raft| {
-            let members = raft.members.iter().map(|(id, (voter, name, volume_id))| Member {
-                node_id: *id,
-                voter: *voter,
-                name: name.clone(),
-                volume_id: volume_id.clone(),
-                client_address: format!("{name}:7430"),
-                lag_bytes: Some(0),
-                last_ack_age_ms: Some(if self.is_up(*id) { 0 } else { 60_000 }),
-            });
-            Some(Membership {
-                seen: LogId { log_term: 1, log_index: raft.index },
-                leader_id: raft.leader?,
-                joint: false,
-                members: members.collect(),
-                read_replicas: Vec::new(),
-            })
-        });
         Observed {
             now: Timestamp::from_second(self.clock).unwrap(),
             desired: self.desired(),
@@ -106,13 +87,35 @@ impl World {
             pods,
             claims: self.claims(),
             read_replicas: crate::store::plan::ReplicasView::default(),
-            membership,
+            membership: self.observe_membership(),
             checked: None,
             retention: None,
             job: self.backups.job.clone(),
             archive: None,
             upgraded_first: None,
         }
+    }
+
+    fn observe_membership(&self) -> Option<Membership> {
+        let latched = self.status.cluster_id.is_some();
+        self.raft.as_ref().filter(|_| latched).and_then(|raft| {
+            let members = raft.members.iter().map(|(id, (voter, name, volume_id))| Member {
+                node_id: *id,
+                voter: *voter,
+                name: name.clone(),
+                volume_id: volume_id.clone(),
+                client_address: format!("{name}:7430"),
+                lag_bytes: Some(0),
+                last_ack_age_ms: Some(if self.is_up(*id) { 0 } else { 60_000 }),
+            });
+            Some(Membership {
+                seen: LogId { log_term: 1, log_index: raft.index },
+                leader_id: raft.leader?,
+                joint: false,
+                members: members.collect(),
+                read_replicas: Vec::new(),
+            })
+        })
     }
 
     fn claims(&self) -> Vec<ClaimView> {
