@@ -1,6 +1,7 @@
 //! The emitters of this node: one for each subscription with consumers, while this node is the leader.
 
 use std::collections::HashMap;
+use std::mem::take;
 use std::sync::Arc;
 
 use prost::Message as _;
@@ -48,6 +49,18 @@ struct Leading {
     copies: Copies,
 }
 
+impl Leading {
+    /// Stops the emitters, because this node now leads in another term, or in none.
+    fn stop_for(&mut self, term: Option<u64>) {
+        self.stop.cancel();
+        *self = match term {
+            Some(term) => Self { term, ..Self::default() },
+            // A stalled leader can resume its term, and then the reports in flight still count.
+            None => Self { term: self.term, active: take(&mut self.active), ..Self::default() },
+        };
+    }
+}
+
 /// Why a subscription has no emitter on this node.
 #[derive(Debug, thiserror::Error)]
 pub enum NoEmitter {
@@ -92,8 +105,7 @@ impl Emitters {
             return Err(NoEmitter::LeaderChanged);
         }
         if leading.term != term {
-            leading.stop.cancel();
-            *leading = Leading { term, ..Leading::default() };
+            leading.stop_for(Some(term));
         }
         if let Some(handle) = predecessor.filter(|it| !it.has_ended() || it.is_writing()) {
             return Ok(handle);
@@ -230,8 +242,7 @@ impl Emitters {
     async fn stop_other_terms(&self, term: Option<u64>) {
         let mut leading = self.0.leading.lock().await;
         if term != Some(leading.term) {
-            leading.stop.cancel();
-            *leading = Leading { term: term.unwrap_or_default(), ..Leading::default() };
+            leading.stop_for(term);
         }
     }
 }

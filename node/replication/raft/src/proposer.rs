@@ -3,6 +3,8 @@
 //! A group is encoded and checksummed once; the same bytes go to disk, to peers and to apply. The proposer also limits
 //! the load: apply never waits, so commands that exceed a limit are refused here.
 
+mod undecided;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -23,6 +25,7 @@ use reckon_log::types::{self, TypeConfig};
 use tokio::sync::{Mutex, MutexGuard, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
+use self::undecided::Undecided;
 use super::RaftCore;
 use super::intake::{Admitted, Full, Intake};
 use super::prefetcher::Prefetcher;
@@ -99,6 +102,7 @@ pub struct Proposer {
     queue_space: Arc<Semaphore>,
     gathering: Arc<Gathering>,
     pause: Arc<Mutex<()>>,
+    undecided: Undecided,
 }
 
 impl Proposer {
@@ -115,10 +119,18 @@ impl Proposer {
         let gathering = Arc::default();
         let proposals =
             Proposals { first, queued, left_over: None, gathering: Arc::clone(&gathering) };
-        let pause = Arc::default();
-        task::spawn(run(raft.clone(), prefetcher, options, clock, proposals, Arc::clone(&pause)));
+        let (pause, undecided) = (Arc::default(), Undecided::default());
+        task::spawn(run(
+            raft.clone(),
+            prefetcher,
+            options,
+            clock,
+            proposals,
+            Arc::clone(&pause),
+            undecided.clone(),
+        ));
         let queue_space = Arc::new(Semaphore::new(limits::PROPOSALS_BYTES_MAX));
-        Self { queue, urgent, raft, intake, queue_space, gathering, pause }
+        Self { queue, urgent, raft, intake, queue_space, gathering, pause, undecided }
     }
 
     /// Proposes one encoded append and waits for its outcome.
@@ -158,7 +170,9 @@ impl Proposer {
     pub async fn wait_for_earlier_commands(&self) -> Result<u64, ProposeError> {
         let term = self.raft.as_leader().map_err(|_other| ProposeError::NotLeader)?.term();
         let nothing = Command::Subscription(SubscriptionCommand::Advance { advances: Vec::new() });
-        self.propose_in_term(nothing.encode(), term).await.map(|_| term)
+        self.propose_in_term(nothing.encode(), term).await?;
+        self.undecided.wait().await;
+        Ok(term)
     }
 
     /// Like [`Proposer::propose`], but regardless of free space: for seals, which free it, and for the few commands
@@ -258,9 +272,10 @@ async fn run(
     clock: Clock,
     mut proposals: Proposals,
     pause: Arc<Mutex<()>>,
+    undecided: Undecided,
 ) {
     let in_flight = Arc::new(Semaphore::new(options.groups_in_flight_max));
-    loop {
+    for number in 0_u64.. {
         let Ok(permit) = Arc::clone(&in_flight).acquire_owned().await else { return };
         let Some(first) = proposals.next().await else { return };
         if first.answer.is_closed() {
@@ -289,10 +304,11 @@ async fn run(
         prefetcher.offer(&bytes);
         // The first attempt is made here, in order. Only a group that an election delays is retried in its own task.
         let attempt = submit(&raft, bytes.clone(), term).await;
+        let entry = undecided.enter(number);
         let raft = raft.clone();
         task::spawn(async move {
             let decided = submit_until_decided(&raft, bytes, term, attempt).await;
-            drop((permit, reservations));
+            drop((permit, reservations, entry));
             answer_all(answers, decided);
         });
     }

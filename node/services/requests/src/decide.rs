@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use reckon_api::trace::{TRACE_HEADER, TraceParent};
 use reckon_api::{Reason, v1};
 use reckon_engine::engine::{FeatureLevel, Outcome};
@@ -19,7 +20,7 @@ use crate::forward::{Route, was_forwarded};
 use crate::leading::Router;
 use crate::prepare::Preparer;
 use crate::stall::{self, GaveUp};
-use crate::{outcome_or_status, wire};
+use crate::{not_decided, outcome_or_status, wire};
 
 /// The origin and the deadline of a request.
 #[derive(Debug, Clone, Copy)]
@@ -62,6 +63,9 @@ pub enum Effect {
     FreesSpace,
 }
 
+/// A condition of a command that apply does not check.
+pub type Check<'a> = &'a (dyn Fn() -> BoxFuture<'a, Result<(), Status>> + Sync);
+
 /// Executes commands on the leader.
 #[derive(Debug)]
 pub struct Executor {
@@ -98,9 +102,27 @@ impl Executor {
 
     /// Proposes a command if this node is the leader, otherwise forwards the request. Retries until the deadline if the
     /// command was certainly not executed.
-    pub async fn execute<M, T, F>(
+    pub fn execute<M, T, F>(
         &self,
         decision: Decision<M>,
+        arrival: Arrival,
+        forward: impl Fn(Channel, Request<M>) -> F + Sync,
+        answer: impl FnOnce(M, Outcome) -> Option<T>,
+    ) -> impl Future<Output = Result<T, Status>>
+    where
+        M: Clone + Send + Sync,
+        T: Send + 'static,
+        F: Future<Output = Result<Response<T>, Status>> + Send,
+    {
+        self.execute_checked(decision, None, arrival, forward, answer)
+    }
+
+    /// Like [`Executor::execute`]. Before each proposal, the leader applies all earlier commands and runs the check. The
+    /// caller must keep out later commands that could change its result.
+    pub async fn execute_checked<M, T, F>(
+        &self,
+        decision: Decision<M>,
+        check: Option<Check<'_>>,
         arrival: Arrival,
         forward: impl Fn(Channel, Request<M>) -> F + Sync,
         answer: impl FnOnce(M, Outcome) -> Option<T>,
@@ -122,7 +144,7 @@ impl Executor {
                 return Ok(response);
             }
             crate::admission::check_activated(&member)?;
-            let decided = self.propose_command(&member, &command, effect, deadline).await;
+            let decided = self.propose_command(&member, &command, check, effect, deadline).await;
             if decided.as_ref().is_err_and(is_not_leader) && Instant::now() < deadline {
                 // The command was certainly not executed, so it can be sent to the new leader.
                 tokio::time::sleep(LEADER_POLL).await;
@@ -136,9 +158,16 @@ impl Executor {
         &self,
         member: &Member,
         command: &Bytes,
+        check: Option<Check<'_>>,
         effect: Effect,
         deadline: Instant,
     ) -> Result<Outcome, Status> {
+        if let Some(check) = check {
+            let earlier = Box::pin(member.proposer().wait_for_earlier_commands());
+            let applied = stall::wait(member, deadline, earlier).await;
+            applied.map_err(GaveUp::before_proposal)?.map_err(|error| not_decided(&error))?;
+            check().await?;
+        }
         match effect {
             Effect::UsesSpace => {
                 let plain = std::slice::from_ref(command);

@@ -66,6 +66,14 @@ pub async fn wait<T>(
 }
 
 impl GaveUp {
+    /// The status of a request that has changed nothing.
+    pub fn before_proposal(self) -> Status {
+        match self {
+            Self::Deadline => crate::forward::deadline_exceeded(),
+            Self::Stalled(stall) => refusal(stall),
+        }
+    }
+
     /// The status of a command that was proposed, and may still be committed.
     pub fn after_proposal(self) -> Status {
         match self {

@@ -1,6 +1,6 @@
 //! `Save` and `Delete`. The leader proposes them; other nodes forward them.
 
-use futures::future::OptionFuture;
+use futures::future::{FutureExt as _, OptionFuture};
 use reckon_api::text::is_blank;
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
@@ -32,14 +32,17 @@ impl SnapshotsService {
         let is_blank = is_blank(&request.data, &request.content_type);
         let turn = is_blank.then(|| self.take_turn(member.as_deref(), &stream_id));
         let _turn = OptionFuture::from(turn).await;
+        let value = if is_blank && request.data.contains(&b'n') { "null" } else { "" };
+        let check =
+            || self.check_blank_snapshot(stream_id.clone(), value, arrival.deadline).boxed();
         if is_blank {
-            let value = if request.data.contains(&b'n') { "null" } else { "" };
-            self.check_blank_snapshot(stream_id.clone(), value, arrival.deadline).await?;
+            check().await?;
         } else {
             self.check_last_state(&stream_id, Change::of_save(&request), arrival.deadline).await?;
         }
-        let answer = self.executor.execute(
+        let answer = self.executor.execute_checked(
             Decision { request, command, effect: Effect::UsesSpace },
+            is_blank.then_some(&check),
             arrival,
             |leader, request| async move {
                 let answer = client(leader).save(request).await;
@@ -113,10 +116,13 @@ impl SnapshotsService {
         let command = wire::delete_snapshots_command(&request)?;
         let change = Change::of_deletion(&request);
         let member = self.admission.node().member();
-        let _turn = self.take_turn(member.as_deref(), &request.stream_id).await;
-        self.check_last_state(&request.stream_id, change, arrival.deadline).await?;
-        let answer = self.executor.execute(
+        let stream_id = request.stream_id.clone();
+        let _turn = self.take_turn(member.as_deref(), &stream_id).await;
+        let check = || self.check_last_state(&stream_id, change, arrival.deadline).boxed();
+        check().await?;
+        let answer = self.executor.execute_checked(
             Decision { request, command, effect: Effect::FreesSpace },
+            change.is_some().then_some(&check),
             arrival,
             |leader, request| async move {
                 let answer = client(leader).delete(request).await;

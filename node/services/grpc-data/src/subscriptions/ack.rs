@@ -33,8 +33,7 @@ impl SubscriptionsService {
                 [("field", "position".to_owned()), ("value", position.to_string())],
             ));
         }
-        let emitters = self.emitters(&leading.member);
-        let emitter = emitters.get(&found.name, leading.term).await.or_status()?;
+        let emitter = self.emitter(&leading, &found.name).await?;
         let (answer, written) = oneshot::channel();
         let moved = || Reason::NotLeader.plain("the leader has changed; retry");
         let told = emitter.tell(Order::AckUpto { position, answer }).await;

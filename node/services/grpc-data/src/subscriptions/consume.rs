@@ -15,7 +15,7 @@ use reckon_requests::answer::Pages;
 use reckon_requests::decide::Arrival;
 use reckon_requests::forward::{Leader, Route, deadline_exceeded};
 use reckon_requests::guard::Permit;
-use reckon_requests::refusals::{IntoStatus as _, OrStatus as _};
+use reckon_requests::refusals::IntoStatus as _;
 use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::{forward, level, wire};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -134,10 +134,9 @@ impl SubscriptionsService {
         deadline: Instant,
     ) -> Result<(EmitterHandle, Attached, v1::ConsumerOpened), Status> {
         let leading = Leading::confirm(member, deadline).await?;
-        let emitters = self.emitters(member);
         loop {
             let found = find(&leading.member.reader(), open.subscription.as_ref())?;
-            let emitter = emitters.get(&found.name, leading.term).await.or_status()?;
+            let emitter = self.emitter(&leading, &found.name).await?;
             let (answer, attached) = oneshot::channel();
             let consumer = NewConsumer {
                 name: open.consumer.clone(),

@@ -3,11 +3,14 @@
 
 use reckon_api::v1::subscriptions_client::SubscriptionsClient;
 use reckon_base::limits;
+use reckon_delivery::emitter::EmitterHandle;
 use reckon_engine::engine::{Command, Outcome, SubscriptionCommand};
 use reckon_raft::proposer::{ProposeError, Proposer};
 use reckon_requests::forward::deadline_exceeded;
 pub(super) use reckon_requests::leading::Leading;
 use reckon_requests::outcome_or_status;
+use reckon_requests::refusals::OrStatus as _;
+use reckon_requests::stall::{self, GaveUp};
 use tonic::Status;
 use tonic::transport::Channel;
 
@@ -40,6 +43,17 @@ async fn propose(
 }
 
 impl SubscriptionsService {
+    /// The emitter of a subscription. Its start can wait for the log.
+    pub(super) async fn emitter(
+        &self,
+        leading: &Leading,
+        name: &str,
+    ) -> Result<EmitterHandle, Status> {
+        let starting = self.emitters(&leading.member).get(name, leading.term);
+        let started = stall::wait(&leading.member, leading.deadline, starting).await;
+        started.map_err(GaveUp::before_proposal)?.or_status()
+    }
+
     /// Proposes a change of a subscription and then notifies its emitter. This runs in a separate task, so that the
     /// emitter is also notified if the caller's deadline passes first. Otherwise the emitter would continue with the
     /// old state, and its progress could not be stored.
