@@ -199,6 +199,9 @@ pub struct StorageStatus {
     /// During a move to other volumes: the claim of the additional voter. It is deleted afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spare_claim: Option<String>,
+    /// During a move: the claim whose member the move removes. Only this one may be deleted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub vacated_claim: Option<String>,
     /// The current size of the smallest volume.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::volume_size")]

@@ -112,6 +112,20 @@ impl Nodes {
         with_timeout(MEMBERS_TIMEOUT, |it| client.members(it), v1::MembersRequest {}).await
     }
 
+    /// The folders of former members on the volume of a node.
+    pub async fn folders_set_aside(
+        &self,
+        address: &Address,
+    ) -> Result<Vec<v1::SetAsideFolder>, Status> {
+        let mut client = self.client(address);
+        let answer = with_timeout(
+            MEMBERS_TIMEOUT,
+            |it| client.list_set_aside(it),
+            v1::ListSetAsideRequest {},
+        );
+        Ok(answer.await?.folders)
+    }
+
     /// Tells a node whether a majority of the voters serves.
     pub async fn report_majority(&self, address: &Address, serves: bool) -> Result<(), Status> {
         let mut client = self.client(address);

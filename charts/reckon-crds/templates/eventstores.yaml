@@ -3904,6 +3904,10 @@ spec:
                     description: "During a move to other volumes: the claim of the additional voter. It is deleted afterwards."
                     nullable: true
                     type: string
+                  vacatedClaim:
+                    description: "During a move: the claim whose member the move removes. Only this one may be deleted."
+                    nullable: true
+                    type: string
                 type: object
               version:
                 description: >-

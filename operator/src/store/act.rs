@@ -24,10 +24,10 @@ use crate::requests::{self, Namespaced};
 use crate::store::context::{Context, KIND};
 use crate::store::observe::Observation;
 use crate::store::plan::{
-    Action, Duty, Failures, Finding, ManagementMode, Plan, ReplicasPlan, recent_growths,
-    whole_seconds,
+    Action, Duty, Failures, Finding, ManagementMode, Plan, ReplicasPlan, give_up_lowered_size,
+    recent_growths, whole_seconds,
 };
-use crate::store::report::{self, complete_remediation};
+use crate::store::report::{self, approve_remediation, complete_remediation};
 use crate::store::resources::{ANNOTATION_CLUSTER_ID, FINALIZER, LABEL_ROLE};
 use crate::store::security;
 
@@ -188,8 +188,8 @@ async fn carry_out_action(
             record_fact(context, seen, name, |status| status.epoch = epoch).await
         }
         Action::Approve(plan) => {
-            let plan = Some(plan.clone());
-            record_fact(context, seen, name, |status| status.remediation = plan).await
+            let plan = plan.clone();
+            record_fact(context, seen, name, |status| approve_remediation(status, plan)).await
         }
         Action::CompleteRemediation { epoch } => {
             let (epoch, now) = (*epoch, seen.observed.now);
@@ -240,10 +240,19 @@ async fn carry_out_action(
             let (grown_to, grown_at) = (Some(size.clone()), whole_seconds(seen.observed.now));
             let mut growths = recent_growths(&seen.observed);
             growths.push(grown_at.clone());
+            let specified = seen.observed.desired.storage_size.clone();
             record_fact(context, seen, name, |status| {
                 let storage = status.storage.get_or_insert_default();
                 (storage.grown_to, storage.grown_at) = (grown_to, Some(grown_at));
                 storage.recent_growths = growths;
+                give_up_lowered_size(storage, specified);
+            })
+            .await
+        }
+        Action::RecordVacated { claim } => {
+            let claim = Some(claim.clone());
+            record_fact(context, seen, name, |it| {
+                it.storage.get_or_insert_default().vacated_claim = claim
             })
             .await
         }

@@ -5,6 +5,7 @@
 //! whether it is fenced (excluded from Raft).
 
 mod archive;
+mod aside;
 mod members;
 mod obstacles;
 mod read_replicas;
@@ -132,7 +133,7 @@ pub async fn observe(
         secret: secrets.missing_for_backups.clone(),
         claim: missing_backup_claim(client, &store).await?,
     };
-    let observed = Observed {
+    let mut observed = Observed {
         now: Timestamp::now(),
         desired: desired(&store, &context.pods.node_image, missing),
         status: store.status.clone().unwrap_or_default(),
@@ -147,6 +148,7 @@ pub async fn observe(
         job: context.jobs.of(&store.uid().unwrap_or_default()),
         upgraded_first: None,
     };
+    Box::pin(aside::add(&context.nodes, &addresses, &mut observed)).await;
     Ok(Some(Observation {
         store,
         observed,

@@ -13,7 +13,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use reckon_crds::{
     BackupStatus, Consistency, EventStore, EventStoreStatus, MemberRole, MemberStatus, Progress,
-    ReadReplicasStatus, RemediationRecord, RestoredPoint, StorageStatus, condition,
+    ReadReplicasStatus, Remediation, RemediationRecord, RestoredPoint, StorageStatus, condition,
 };
 
 use crate::reconcile::ActionError as _;
@@ -194,6 +194,14 @@ fn progress(observed: &Observed) -> Option<Progress> {
         }
     }
     Some(Progress { next_position: leader.next_position, seen_at: whole_seconds(observed.now) })
+}
+
+/// Records an approved plan. It can give up members, whose volumes a move must then keep.
+pub(crate) fn approve_remediation(status: &mut EventStoreStatus, plan: Remediation) {
+    status.remediation = Some(plan);
+    if let Some(storage) = &mut status.storage {
+        storage.vacated_claim = None;
+    }
 }
 
 /// Moves the completed remediation plan to the list of completed plans.

@@ -107,6 +107,7 @@ pub(super) fn node_view(status: &v1::StatusResponse) -> NodeView {
         format_version: status.format_version,
         disk: disk_view(status),
         data_bytes: DATA_PARTS.iter().filter_map(|part| status.bytes.get(*part)).sum(),
+        aside: None,
         continuous_backup: status.continuous_backup.clone(),
         standby: status.standby.clone(),
         replaced: status.replaced,

@@ -295,13 +295,10 @@ impl BackupPlanner<'_> {
             reason,
             message,
         };
-        let due_at = match due_at {
-            Ok(due_at) => *due_at,
-            Err(why) => {
-                let message = format!("spec.backup.schedule is invalid: {why}.");
-                return found(Some(false), reason::SCHEDULE_INVALID, message);
-            }
-        };
+        if let Err(why) = due_at {
+            let message = format!("spec.backup.schedule is invalid: {why}.");
+            return found(Some(false), reason::SCHEDULE_INVALID, message);
+        }
         if self.is_suspended() {
             let message = "spec.backup.suspend is set: no backup is started.".to_owned();
             return found(None, reason::BACKUPS_SUSPENDED, message);
@@ -329,6 +326,21 @@ impl BackupPlanner<'_> {
             let message = format!("{tries} failed: {}", failure.message);
             return found(Some(false), reason::BACKUP_FAILED, message);
         }
+        // A hibernated store does not change, and makes no backups.
+        let is_missed = self.observed.job.is_none()
+            && !self.wanted.suspend
+            && self.observed.desired.mode != ManagementMode::Hibernation;
+        if let Some(BackupMade { id, time, .. }) = &self.status.last_success
+            && is_missed
+            && let Ok(scheduled) = next_scheduled_time(&self.wanted.schedule, time.0)
+            && self.observed.now.duration_since(scheduled) > OVERDUE_AFTER
+        {
+            let message = format!(
+                "A backup is overdue: no node could make it. The newest backup is {id} of {}.",
+                time.0
+            );
+            return found(Some(false), reason::BACKUP_OVERDUE, message);
+        }
         if let Some(request) = self.open_request() {
             let when = match self.observed.desired.mode {
                 ManagementMode::Full => "is not complete yet",
@@ -347,17 +359,6 @@ impl BackupPlanner<'_> {
             return found(None, reason::NO_BACKUP_YET, message);
         };
         let BackupMade { id, time, position, pruning_failure, .. } = made;
-        let overdue = due_at.and_then(|due_at| due_at.saturating_add(OVERDUE_AFTER).ok());
-        // A hibernated store does not change, and makes no backups.
-        let is_missed = self.observed.job.is_none()
-            && self.observed.desired.mode != ManagementMode::Hibernation;
-        if is_missed && overdue.is_some_and(|overdue| overdue < self.observed.now) {
-            let message = format!(
-                "A backup is overdue: no node could make it. The newest backup is {id} of {}.",
-                time.0
-            );
-            return found(Some(false), reason::BACKUP_OVERDUE, message);
-        }
         let mut message =
             format!("Backup {id} of {} contains all events before position {position}.", time.0);
         if let Some(why) = pruning_failure {

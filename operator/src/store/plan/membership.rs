@@ -324,7 +324,11 @@ impl Store<'_> {
         let moving = || {
             let member =
                 self.member_to_move().filter(|_| self.ordinals_without_voter().is_empty())?;
-            Some(self.remove_or_transfer(member, |successor| self.stays(successor)))
+            let mut step = self.remove_or_transfer(member, |successor| self.stays(successor));
+            if let Step::Act(actions) = &mut step {
+                actions.splice(0..0, moves::leaving::vacate(self.observed, self.ordinal(member)?));
+            }
+            Some(step)
         };
         self.remove_surplus().or_else(moving).unwrap_or_else(|| Step::Wait(self.waiting_verdict()))
     }

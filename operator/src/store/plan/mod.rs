@@ -43,7 +43,8 @@ pub use answers::Answers;
 pub use archive::ArchiveView;
 pub use backup::Backups;
 pub use duty::{Duty, Failures};
-pub use moves::{grown_size, record as record_moves};
+pub use moves::leaving::pods as leaving_pods;
+pub use moves::{give_up_lowered_size, grown_size, record as record_moves};
 pub use observed::{
     AutoGrow, BackupWanted, Checked, ClaimView, Desired, DiskView, Ended, Failure, FenceView,
     GrowthStep, Job, JobKind, LogId, ManagementMode, Member, Membership, NodeView, Observed,
@@ -58,8 +59,8 @@ pub use standby::status as standby_status;
 pub use verdict::{Finding, Outcome, Verdict, reason};
 pub use version::{
     FEATURE_LEVEL_OF_DATA, FEATURE_LEVEL_OF_INCREMENTS, FEATURE_LEVEL_OF_KURRENTDB,
-    FEATURE_LEVEL_OF_RESTORE_VARIABLES, follows_operator, has_nodes_below, image_lacks_level,
-    is_same_image, oldest_version,
+    FEATURE_LEVEL_OF_RESTORE_VARIABLES, follows_operator, has_nodes_below, image_has_level,
+    image_lacks_level, is_same_image, oldest_version,
 };
 pub use volumes::recent_growths;
 
@@ -182,6 +183,8 @@ pub enum Action {
     RecordGrowth { pod: String, size: Quantity },
     /// Requests a larger size for a volume claim.
     GrowClaim { claim: String, uid: String, size: Quantity },
+    /// Records in the status that a move removes the member of this claim.
+    RecordVacated { claim: String },
     /// Deletes a volume claim that no pod uses.
     DeleteClaim { claim: String, uid: String },
     /// Deletes the `StatefulSet` but keeps its pods, which the next one adopts: a claim template cannot be changed in
@@ -249,6 +252,7 @@ impl Action {
             Self::RestartPod { .. } => "RestartPod",
             Self::RecordGrowth { .. } => "RecordGrowth",
             Self::GrowClaim { .. } => "GrowClaim",
+            Self::RecordVacated { .. } => "RecordVacated",
             Self::DeleteClaim { .. } => "DeleteClaim",
             Self::ReplaceSet { .. } => "ReplaceSet",
             Self::DeleteSet => "DeleteSet",

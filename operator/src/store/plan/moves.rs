@@ -5,12 +5,16 @@
 //!
 //! Only a change of the specification begins a move: claims may differ from it because a person has changed them.
 
+pub(super) mod leaving;
+
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use reckon_crds::StorageStatus;
 
 use super::membership::Store;
 use super::verdict::{Finding, Outcome, Verdict, reason};
-use super::{Action, ClaimClass, ClaimView, ManagementMode, Member, Observed, Plan, SetView};
+use super::{
+    Action, ClaimClass, ClaimView, ManagementMode, Member, Observed, Obstacle, Plan, SetView,
+};
 use crate::store::resources::{Names, bytes, quantity};
 
 /// The data may fill this share of a smaller volume, in percent. Merges and the reserve of a node need the rest.
@@ -31,6 +35,13 @@ pub fn grown_size(status: Option<&StorageStatus>, specified_bytes: u128) -> Opti
     (bytes(grown) > Some(specified_bytes) && !is_lowered(status, specified_bytes)).then_some(grown)
 }
 
+/// Automatic growth has precedence over a lowered size that the data does not fit into.
+pub fn give_up_lowered_size(status: &mut StorageStatus, specified: Quantity) {
+    if bytes(&specified).is_some_and(|it| is_lowered(Some(status), it)) {
+        status.accepted_size = Some(specified);
+    }
+}
+
 /// The facts about moves for the status. A specification is accepted when no claim has to move for it.
 pub fn record(observed: &Observed, status: &mut StorageStatus) {
     let desired = &observed.desired;
@@ -46,6 +57,7 @@ pub fn record(observed: &Observed, status: &mut StorageStatus) {
     } else {
         status.spare_claim.take().filter(|name| is_unfinished || spare_exists(name))
     };
+    leaving::record(observed, status);
     // A retained claim of the old class moves when a member is to use it again.
     let mut claims = observed.claims.iter().chain(&observed.read_replicas.claims);
     let retains_old_class =
@@ -73,12 +85,11 @@ pub fn record(observed: &Observed, status: &mut StorageStatus) {
 
 /// Replaces an outdated claim template, and reports a move. [`Store`] changes the members.
 pub(super) fn plan(observed: &Observed, plan: &mut Plan) {
-    if let Some(message) = find_shortage(observed) {
-        if plan.verdict.outcome == Outcome::Settled {
-            let stalled = Verdict::stalled(reason::VOLUME_TOO_SMALL, &message);
-            plan.verdict = Verdict { quorum: plan.verdict.quorum, ..stalled };
+    if let Some(mut message) = find_shortage(observed) {
+        if plan.storage.status == Some(false) {
+            message = format!("{message} {}", plan.storage.message);
         }
-        plan.storage = Finding { status: Some(false), reason: reason::VOLUME_TOO_SMALL, message };
+        report_halt(plan, reason::VOLUME_TOO_SMALL, message);
         return;
     }
     let is_formed = observed.status.cluster_id.is_some();
@@ -111,10 +122,16 @@ pub(super) fn plan(observed: &Observed, plan: &mut Plan) {
     }
     let Some(claim) = find_unmoved(observed) else { return };
     let when = if may_act && is_formed { "" } else { " when the store runs" };
-    let message = format!(
-        "The members move to the volumes in spec.storage{when}; claim {} is still the old one.",
-        claim.name
-    );
+    let message = match leaving::find_aside(observed) {
+        Some(Obstacle::Lasting(cause)) => {
+            return report_halt(plan, reason::DATA_SET_ASIDE, cause.clone());
+        }
+        Some(Obstacle::Passing(cause)) => cause.clone(),
+        None => format!(
+            "The members move to the volumes in spec.storage{when}; claim {} is still the old one.",
+            claim.name
+        ),
+    };
     if needs_spare(observed) && may_act && STEP_REASONS.contains(&plan.verdict.reason) {
         let step =
             if plan.verdict.outcome == Outcome::Settled { "" } else { &plan.verdict.message };
@@ -123,6 +140,15 @@ pub(super) fn plan(observed: &Observed, plan: &mut Plan) {
         plan.verdict = Verdict { quorum: plan.verdict.quorum, ..moving };
     }
     plan.storage = Finding { status: Some(false), reason: reason::MOVING_VOLUMES, message };
+}
+
+/// Reports that a move waits for a person.
+fn report_halt(plan: &mut Plan, reason: &'static str, message: String) {
+    if plan.verdict.outcome == Outcome::Settled {
+        plan.verdict =
+            Verdict { quorum: plan.verdict.quorum, ..Verdict::stalled(reason, &message) };
+    }
+    plan.storage = Finding { status: Some(false), reason, message };
 }
 
 /// Whether the store needs one more voter than specified.
@@ -156,7 +182,12 @@ pub(super) fn release(claim: &ClaimView, pods: &[super::PodView]) -> Vec<Action>
     deletion.into_iter().chain(restart).collect()
 }
 
-pub(super) fn shrinks(observed: &Observed) -> bool {
+/// Whether the volumes are about to become smaller.
+pub(super) fn is_shrinking(observed: &Observed) -> bool {
+    shrinks(observed) && find_shortage(observed).is_none()
+}
+
+fn shrinks(observed: &Observed) -> bool {
     is_lowered(observed.status.storage.as_ref(), observed.desired.storage_bytes)
 }
 
@@ -172,8 +203,11 @@ impl<'a> Store<'a> {
         let has_spare = members.len() > usize::try_from(self.observed.desired.replicas).ok()?;
         let others_serve =
             members.iter().all(|member| member == next || (member.voter && serves(member)));
-        (has_spare && others_serve && self.has_new_template() && is_recorded(self.observed))
-            .then_some(next)
+        // Its new pod would have the newest template.
+        let is_kept = self.pod(next).is_some_and(|pod| pod.ready && pod.obstacle.is_some())
+            || leaving::find_aside(self.observed).is_some();
+        let is_prepared = has_spare && self.has_new_template() && is_recorded(self.observed);
+        (is_prepared && others_serve && !is_kept).then_some(next)
     }
 
     /// Whether a member keeps its volume. The spare voter does so even if the class changes again.
@@ -189,7 +223,10 @@ impl<'a> Store<'a> {
     /// Whether the pod of this ordinal has no member, and a volume that is old or being deleted. It must not join.
     pub(super) fn awaits_new_volume(&self, ordinal: i32) -> bool {
         let runs = self.observed.pods.iter().any(|it| it.ordinal == ordinal && it.node.is_some());
-        let is_old = |it: &ClaimView| (it.deleting && runs) || must_move(self.observed, it);
+        let is_old = |it: &ClaimView| {
+            (it.deleting && runs)
+                || (must_move(self.observed, it) && leaving::is_dispensable(self.observed, it))
+        };
         self.observed.claim(ordinal).is_some_and(is_old)
             && self.membership.members.iter().all(|member| self.ordinal(member) != Some(ordinal))
     }

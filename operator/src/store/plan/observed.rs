@@ -273,7 +273,7 @@ pub struct PodView {
     pub node: Option<NodeView>,
 }
 
-/// Why the replacement of a pod could not do its work.
+/// Why a pod or its volume must not be replaced.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Obstacle {
     /// A person must act.
@@ -376,6 +376,8 @@ pub struct NodeView {
     pub disk: Option<DiskView>,
     /// The size of its data, which another volume must hold.
     pub data_bytes: u64,
+    /// Why a move must not delete its volume. The node is asked only during a move.
+    pub aside: Option<Obstacle>,
     /// Only a leader reports it.
     pub continuous_backup: Option<v1::ContinuousBackupStatus>,
     pub standby: Option<v1::StandbyStatus>,

@@ -152,8 +152,14 @@ fn replace_next(observed: &Observed, claims: &[&ClaimView]) -> Vec<Action> {
         |ordinal| view.pods.iter().any(|it| it.ordinal == ordinal && it.ready && !it.deleting);
     let all_ready = (0..set.replicas).all(is_ready);
     let may_go = |ordinal| voters_are_done && (all_ready || !is_ready(ordinal));
-    if let Some(claim) =
-        claims.iter().find(|it| moves::must_move(observed, it) && may_go(it.ordinal))
+    let is_kept = |ordinal| {
+        let pod = view.pods.iter().find(|pod| pod.ordinal == ordinal);
+        let is_fenced = pod.and_then(|pod| pod.node.as_ref()).is_some_and(|it| it.fence.is_some());
+        is_fenced || pod.is_some_and(|pod| pod.ready && pod.obstacle.is_some())
+    };
+    let mut moving = claims.iter().filter(|it| moves::must_move(observed, it));
+    if let Some(claim) = moving.find(|it| may_go(it.ordinal) && !is_kept(it.ordinal))
+        && moves::leaving::find_aside(observed).is_none()
     {
         return moves::release(claim, &view.pods);
     }

@@ -15,6 +15,7 @@ mod formation;
 mod hibernation;
 mod level;
 mod membership;
+mod moves;
 mod provisioning;
 mod read_replicas;
 mod remediation;

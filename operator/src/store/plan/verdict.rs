@@ -47,6 +47,7 @@ pub mod reason {
     /// The members move to volumes of another class or a smaller size.
     pub const MOVING_VOLUMES: &str = "MovingVolumes";
     /// The data does not fit into the specified size.
+    pub const DATA_SET_ASIDE: &str = "DataSetAside";
     pub const VOLUME_TOO_SMALL: &str = "VolumeTooSmall";
     /// Some members are not ready.
     pub const MEMBERS_UNREADY: &str = "MembersUnready";

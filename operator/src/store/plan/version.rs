@@ -101,7 +101,12 @@ pub fn image_lacks_level(image: &str, level: u32) -> bool {
     image_tag(image).and_then(parse).is_some_and(|it| level_of(&it) < level)
 }
 
-/// Whether such a version runs, or is about to start.
+/// Whether the tag of an image is a version with a feature level.
+pub fn image_has_level(image: &str, level: u32) -> bool {
+    image_tag(image).and_then(parse).is_some_and(|it| level_of(&it) >= level)
+}
+
+/// Whether a version that lacks a feature level runs, or is about to start.
 pub fn has_nodes_below(observed: &Observed, level: u32) -> bool {
     let is_old = |it: &Running| level_of(&it.version) < level;
     observed.feature_level() < Some(level)

@@ -135,7 +135,7 @@ fn next_step(observed: &Observed) -> (Vec<Action>, Finding, Option<Outcome>) {
         let finding = resizing(growing, &target_size(observed, wanted_bytes));
         return (Vec::new(), finding, Some(Outcome::Working));
     }
-    let may_grow = observed.desired.mode == ManagementMode::Full && !moves::shrinks(observed);
+    let may_grow = observed.desired.mode == ManagementMode::Full && !moves::is_shrinking(observed);
     let auto_grow = observed.desired.auto_grow.filter(|_| may_grow);
     auto_grow.and_then(|auto_grow| grow_automatically(observed, auto_grow)).unwrap_or_else(|| {
         let class = &observed.desired.storage_class;

@@ -239,6 +239,7 @@ async fn announce_reason(
         reason::EXPANSION_FORBIDDEN,
         reason::RESIZE_FAILED,
         reason::VOLUME_TOO_SMALL,
+        reason::DATA_SET_ASIDE,
         reason::GROWTH_DELAYED,
         reason::GROWTH_LIMIT_REACHED,
         reason::RETENTION_FAILED,

@@ -7,7 +7,7 @@ use reckon_crds::{EventStore, RestoreFrom, credentials};
 
 use super::monitoring;
 use super::stateful_set::pending_restore;
-use crate::store::plan::{FEATURE_LEVEL_OF_RESTORE_VARIABLES, image_lacks_level};
+use crate::store::plan::{FEATURE_LEVEL_OF_RESTORE_VARIABLES, image_has_level, image_lacks_level};
 
 /// A node uses the variables with this prefix only for the location in [`RESTORE_URL`].
 const RESTORE_PREFIX: &str = "RESTORE_";
@@ -55,7 +55,12 @@ fn source_of_restore(store: &EventStore) -> Option<&RestoreFrom> {
 fn restore_with_own_secret<'a>(store: &'a EventStore, image: &str) -> Option<&'a RestoreFrom> {
     let restore = source_of_restore(store)?;
     let backup = store.spec.backup.as_ref()?;
-    let differs = restore.credentials.as_ref()? != backup.credentials.as_ref()?
+    let differs = Some(restore.credentials.as_ref()?) != backup.credentials.as_ref()
         && restore.url.trim_end_matches('/') != backup.url.trim_end_matches('/');
-    (differs && !image_lacks_level(image, FEATURE_LEVEL_OF_RESTORE_VARIABLES)).then_some(restore)
+    // A sole Secret works with any version, so an image of an unknown version keeps it as it is.
+    let is_understood = match backup.credentials {
+        Some(_) => !image_lacks_level(image, FEATURE_LEVEL_OF_RESTORE_VARIABLES),
+        None => image_has_level(image, FEATURE_LEVEL_OF_RESTORE_VARIABLES),
+    };
+    (differs && is_understood).then_some(restore)
 }

@@ -387,6 +387,18 @@ fn pods_get_secrets_and_claims_of_backups() {
 }
 
 #[test]
+fn backups_without_secret_get_no_restore_keys() {
+    let store = store(json!({
+        "backup": { "url": "s3://new/x", "schedule": "0 3 * * *" },
+        "restoreFrom": { "url": "s3://old/x", "credentials": "old-keys" },
+    }));
+    for (tag, prefix) in [("0.2.5", Some("RESTORE_")), ("0.2.4", None), ("stable", None)] {
+        let sources = credentials::sources(&store, &format!("node:{tag}"));
+        assert_eq!(sources[0].prefix.as_deref(), prefix, "{tag}");
+    }
+}
+
+#[test]
 fn pods_of_a_restored_store_need_no_backup() {
     let restore = json!({
         "restoreFrom": { "url": "file:///restore/x", "credentials": "keys", "volume": "old-claim" },

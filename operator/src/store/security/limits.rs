@@ -20,7 +20,7 @@ pub const ROLLOVER_DELAY_SCHEDULED_S: u64 = 30 * DAY_S;
 /// The most authorities of a user's certificates that clients get. They accumulate while a member is down.
 pub const PUBLIC_AUTHORITIES_MAX: usize = 16;
 
-/// Each possible pod has a certificate, so scaling changes no file.
+/// Each possible pod has a certificate, so scaling changes no file. The spare voter of a move can be one more.
 pub const PODS_MAX: usize = 7;
 /// The same for a store with read replicas.
 pub const READ_REPLICAS_MAX: usize = 8;

@@ -162,7 +162,7 @@ pub fn plan(store: &EventStore, observed: &Observed) -> Result<Plan, AuthorityEr
     let replicas = read_replicas(store).into_iter();
     let replicas =
         replicas.flat_map(|set| (0..READ_REPLICAS_MAX).map(move |it| format!("{set}-{it}")));
-    for pod in &members.into_iter().chain(replicas).collect::<Vec<_>>() {
+    for pod in &members.into_iter().chain(extra_voter(store)).chain(replicas).collect::<Vec<_>>() {
         let (file, host) = (files::of_node(pod), format!("{pod}.{domain}"));
         let mut names = vec![host.clone(), domain.clone()];
         names.extend_from_slice(&shared);
@@ -221,6 +221,14 @@ pub fn plan_client(
         (TLS_CERTIFICATE.to_owned(), certificate_pem.into_bytes()),
         (files::AUTHORITIES.to_owned(), trusted.into()),
     ]))
+}
+
+/// The spare voter of a store of the largest size, while it moves to other volumes.
+fn extra_voter(store: &EventStore) -> Option<String> {
+    let name = store.name_any();
+    let spare = store.status.as_ref()?.storage.as_ref()?.spare_claim.as_ref()?;
+    (*spare == format!("{}{PODS_MAX}", Names::claim_prefix(&name)))
+        .then(|| format!("{name}-{PODS_MAX}"))
 }
 
 /// The name of the `StatefulSet` and the Service of the read replicas, while the store has any or should have some.

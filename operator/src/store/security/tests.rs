@@ -359,6 +359,19 @@ fn old_nodes_get_no_newer_actions() {
 }
 
 #[test]
+fn spare_of_seven_voters_gets_a_certificate() {
+    let mut world = World::start(strict_spec(), Stage::New);
+    assert!(!world.observed.files.contains_key("orders-7.pem"));
+    let storage = world.store.status.get_or_insert_default().storage.get_or_insert_default();
+    storage.spare_claim = Some("data-orders-7".to_owned());
+    world.reconcile(false);
+    let pem = str::from_utf8(&world.observed.files["orders-7.pem"]).unwrap();
+    let host = certificate::describe(pem).unwrap().names.remove(0);
+    assert!(host.starts_with("orders-7."), "{host}");
+    assert!(str::from_utf8(&world.observed.files[files::ACCESS]).unwrap().contains(&host));
+}
+
+#[test]
 fn read_replicas_get_certificates_for_their_service() {
     let mut world = World::start(strict_spec(), Stage::New);
     assert!(!world.observed.files.contains_key("orders-read-0.pem"));

@@ -148,6 +148,45 @@ async fn volumes_shrink_only_if_the_data_fits() {
 }
 
 #[tokio::test]
+async fn volumes_grow_despite_a_refused_smaller_size() {
+    const GIB: u64 = 1 << 30;
+    let mut storage = on_fast("4Gi");
+    storage["autoGrow"] = json!({ "step": "50%", "maxSize": "9Gi" });
+    let cluster = Cluster::on_class(storage, true).await;
+    let pods = cluster.pod_uids();
+    cluster.nodes.set_data_bytes(3 * GIB);
+    cluster.server.change(STORE, |store| store["spec"]["storage"]["size"] = json!("1Gi"));
+    let refused = |it: &Cluster| it.reason("StorageReady") == "VolumeTooSmall";
+    cluster.reconcile_until("the size is refused", refused).await;
+
+    cluster.nodes.fill(4 * GIB, GIB / 10);
+    cluster.reconcile_until("the volumes grow", |it| it.claim_sizes() == ["6144Mi"; 3]).await;
+    cluster.nodes.fill(6 * GIB, 2 * GIB);
+    cluster.reconcile_until("the store is ready", Cluster::ready).await;
+    assert_eq!(cluster.pod_uids(), pods);
+}
+
+#[tokio::test]
+async fn move_waits_for_data_that_is_set_aside() {
+    let cluster = Cluster::on_class(on_fast("4Gi"), true).await;
+    cluster.nodes.set_aside(Some(0));
+    cluster.server.change(STORE, |store| store["spec"]["storage"]["size"] = json!("2Gi"));
+    let halted = |it: &Cluster| it.reason("Ready") == "DataSetAside";
+    cluster.reconcile_until("the move waits", halted).await;
+    for _ in 0..5 {
+        cluster.step().await;
+    }
+    let message = cluster.condition("Stalled").unwrap()["message"].to_string();
+    assert!(message.contains("orders-0 has the folder aside/2-0-fence"), "{message}");
+    assert_eq!(cluster.claim_sizes(), ["4Gi", "4Gi", "4Gi", "2Gi"]);
+
+    cluster.nodes.set_aside(None);
+    let moved = |it: &Cluster| it.ready() && it.claim_sizes() == ["2Gi", "2Gi", "2Gi"];
+    cluster.reconcile_until("the members have moved", moved).await;
+    assert_eq!(cluster.store().unwrap()["status"]["storage"].get("vacatedClaim"), None);
+}
+
+#[tokio::test]
 async fn claims_that_a_person_changed_stay() {
     let cluster = Cluster::on_class(on_fast("1Gi"), true).await;
     let pods = cluster.pod_uids();

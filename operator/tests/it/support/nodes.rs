@@ -58,6 +58,8 @@ struct State {
     /// The UID of the claim with which an ordinal has last answered.
     claims: BTreeMap<usize, String>,
     data_bytes: u64,
+    /// The ordinal whose volume has data that is set aside.
+    aside: Option<usize>,
     /// The feature level; 0 counts as the first.
     level: u32,
     /// Ordinals of nodes of the previous version, which supports only the first feature level and does not report it.
@@ -205,6 +207,10 @@ impl FakeStore {
         self.lock().data_bytes = bytes;
     }
 
+    pub fn set_aside(&self, ordinal: Option<usize>) {
+        self.lock().aside = ordinal;
+    }
+
     /// Sets the feature level, also beyond [`LEVEL_MAX`].
     pub fn set_level(&self, level: u32) {
         self.lock().level = level;
@@ -272,6 +278,18 @@ impl Cluster for Node {
     ) -> Result<Response<ActivateResponse>, Status> {
         self.store.lock().activated = true;
         Ok(Response::new(ActivateResponse {}))
+    }
+
+    async fn list_set_aside(
+        &self,
+        _: Request<ListSetAsideRequest>,
+    ) -> Result<Response<ListSetAsideResponse>, Status> {
+        let has_folder = self.store.lock().aside == Some(self.ordinal);
+        let folder = has_folder.then(|| SetAsideFolder { name: "2-0-fence".to_owned(), bytes: 7 });
+        Ok(Response::new(ListSetAsideResponse {
+            folders: Vec::from_iter(folder),
+            ..ListSetAsideResponse::default()
+        }))
     }
 
     async fn join(&self, _: Request<JoinRequest>) -> Result<Response<JoinResponse>, Status> {

@@ -28,7 +28,8 @@ pub(super) async fn find_refusal(
 ) -> Option<Obstacle> {
     let pods = api::<Pod>(client, &old.namespace().unwrap_or_default());
     let params = PostParams { dry_run: true, field_manager: Some(FIELD_MANAGER.to_owned()) };
-    let error = bounded(pods.create(&params, &build_replacement(set, old)?)).await.err()?;
+    let new = build_replacement(set, old)?;
+    let error = bounded(pods.create(&params, &new)).await.err()?;
     let cause = format!("the API server refuses it: {error}");
     let Error::Kubernetes(kube::Error::Api(status)) = &error else {
         return Some(Obstacle::Passing(error.to_string()));
@@ -36,7 +37,7 @@ pub(super) async fn find_refusal(
     // The name is checked last, after all admission.
     if status.is_already_exists()
         || status.message.contains(NOT_AUTHORISED)
-        || fits_quota_without(&status.message, old)
+        || (share_quotas(old, &new) && fits_quota_without(&status.message, old))
     {
         return None;
     }
@@ -81,6 +82,12 @@ fn build_replacement(set: &StatefulSet, old: &Pod) -> Option<Pod> {
     Some(Pod { metadata, spec: Some(spec), status: None })
 }
 
+/// A quota can count only the pods of one priority class. Without a class, the replacement gets the default one.
+fn share_quotas(old: &Pod, new: &Pod) -> bool {
+    let class = |pod: &Pod| pod.spec.as_ref()?.priority_class_name.clone();
+    class(new).is_none_or(|name| Some(name) == class(old))
+}
+
 /// Whether a quota refuses the replacement only because the old pod still counts. Quotas are the last step of admission.
 fn fits_quota_without(refusal: &str, old: &Pod) -> bool {
     let Some((_, amounts)) = refusal.split_once("exceeded quota: ") else { return false };
@@ -123,6 +130,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn other_priority_class_has_other_quotas() {
+        let pod = |class: Option<&str>| {
+            serde_json::from_value(
+                json!({ "spec": { "containers": [], "priorityClassName": class } }),
+            )
+            .unwrap()
+        };
+        assert!(share_quotas(&pod(Some("high")), &pod(Some("high"))));
+        assert!(share_quotas(&pod(Some("default")), &pod(None)));
+        assert!(!share_quotas(&pod(None), &pod(Some("high"))));
+    }
 
     #[test]
     fn old_pod_does_not_count_for_its_replacement() {

@@ -112,6 +112,9 @@ impl World {
             | Action::RecordBackup { .. }
             | Action::ForgetJob => return self.handle_backup_action(action),
             Action::RestartPod { pod, uid } => return self.restart_pod(pod, uid),
+            Action::RecordVacated { claim } => {
+                self.status.storage.get_or_insert_default().vacated_claim = Some(claim.clone());
+            }
             Action::DeleteClaim { claim, uid } => self.delete_claim(claim, uid),
             Action::RecordGrowth { .. } | Action::GrowClaim { .. } => self.grow_volumes(action),
             Action::ReplaceSet { .. } => {
@@ -243,7 +246,7 @@ impl World {
             Action::LatchEpoch { epoch } => self.status.epoch = Some(*epoch),
             Action::Approve(plan) => {
                 assert_eq!(self.approve.as_ref(), Some(&plan.nonce), "the plan is not approved");
-                self.status.remediation = Some(plan.clone());
+                crate::store::report::approve_remediation(&mut self.status, plan.clone());
             }
             Action::Fence { pod, volume_id, nonce, .. } => {
                 let ordinal = Self::ordinal(pod);

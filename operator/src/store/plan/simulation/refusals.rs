@@ -9,7 +9,7 @@ use super::*;
 pub(super) const OBJECTS: &str = "Apply";
 
 /// Each kind of write for a store that exists, with the duty that it holds up.
-const WRITES: [(&str, Duty); 18] = [
+const WRITES: [(&str, Duty); 19] = [
     (OBJECTS, Duty::Objects),
     ("Label", Duty::RoleLabels),
     ("LockOperation", Duty::Members),
@@ -20,6 +20,7 @@ const WRITES: [(&str, Duty); 18] = [
     ("TransferLeader", Duty::Members),
     ("RaiseFeatureLevel", Duty::Members),
     ("RestartPod", Duty::Members),
+    ("RecordVacated", Duty::Members),
     ("DeleteClaim", Duty::Members),
     ("ReplaceSet", Duty::Members),
     ("RecordGrowth", Duty::VolumeGrowth),

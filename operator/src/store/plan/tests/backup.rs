@@ -166,6 +166,10 @@ fn several_missed_backups_cause_one_backup() {
     check(&observed, &["BackUp"], "RecentBackup", Some("2026-11-28T12:00:00Z"));
     succeeded(&mut observed, "2026-11-20T11:00:10Z");
     check(&observed, &["BackUp"], "BackupOverdue", Some("2026-11-20T12:00:00Z"));
+    observed.desired.backup.as_mut().unwrap().request = Some("release-7".to_owned());
+    check(&observed, &["BackUp"], "BackupOverdue", None);
+    observed.desired.backup.as_mut().unwrap().suspend = true;
+    check(&observed, &["BackUp"], reason::BACKUP_REQUESTED, None);
 }
 
 #[test]

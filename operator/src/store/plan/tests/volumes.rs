@@ -33,7 +33,7 @@ fn volumes_grow_to_the_specified_size() {
     check_storage(&observed, &[], resizing, resizing);
     observed.claims[0].resize = Resize::None;
     // After that the claim template gets the new size.
-    moves::record(&observed.clone(), observed.status.storage.get_or_insert_default());
+    record_moves(&observed.clone(), observed.status.storage.get_or_insert_default());
     check_storage(&observed, &["ReplaceSet"], reason::VOLUMES_AS_WANTED, reason::READY);
     observed.set.as_mut().unwrap().claim_bytes = 200;
     check_storage(&observed, &[], reason::VOLUMES_AS_WANTED, reason::READY);
@@ -106,7 +106,7 @@ fn stateful_set_is_replaced_only_when_settled() {
     let mut observed = formed(3, 3);
     observed.set.as_mut().unwrap().claim_bytes = 50;
     check(&observed, &[], reason::READY);
-    moves::record(&observed.clone(), observed.status.storage.get_or_insert_default());
+    record_moves(&observed.clone(), observed.status.storage.get_or_insert_default());
     check(&observed, &["ReplaceSet"], reason::READY);
     let mut unready = observed.clone();
     unready.pods[1].ready = false;
