@@ -31,14 +31,18 @@ pub const NAME_LENGTH_MAX: usize = 52;
 pub const REPLICAS_DEFAULT: i32 = 3;
 
 /// A removed `restoreFrom` may return only as the revert of its removal. The status has another type, so each field that
-/// selects the point is compared.
-const RESTORE_RETURNS_UNCHANGED: &str = "!has(self.spec.restoreFrom) || has(oldSelf.spec.restoreFrom) || (\
-    has(oldSelf.status) && has(oldSelf.status.initialisation) && has(oldSelf.status.initialisation.restoreFrom) && \
-    [oldSelf.status.initialisation.restoreFrom].all(was, [self.spec.restoreFrom].all(now, now.url == was.url && \
-    (has(now.clusterID) ? has(was.clusterID) && now.clusterID == was.clusterID : !has(was.clusterID)) && \
-    (has(now.backupID) ? has(was.backupID) && now.backupID == was.backupID : !has(was.backupID)) && \
-    (has(now.position) ? has(was.position) && now.position == was.position : !has(was.position)) && \
-    (has(now.time) ? has(was.time) && now.time == was.time : !has(was.time)))))";
+/// selects the point is compared. With variables for both, the API server could not bound the cost of the rule.
+fn restore_returns_unchanged() -> String {
+    let (now, was) = ("self.spec.restoreFrom", "oldSelf.status.initialisation.restoreFrom");
+    let is_equal = ["clusterID", "backupID", "position", "time"].map(|field| {
+        format!("(has({now}.{field}) ? has({was}.{field}) && {now}.{field} == {was}.{field} : !has({was}.{field}))")
+    });
+    format!(
+        "!has({now}) || has(oldSelf.spec.restoreFrom) || (has(oldSelf.status) && has(oldSelf.status.initialisation) && \
+         has({was}) && {now}.url == {was}.url && {})",
+        is_equal.join(" && ")
+    )
+}
 
 /// The store that the operator creates and maintains.
 #[derive(CustomResource, KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -118,7 +122,7 @@ const RESTORE_RETURNS_UNCHANGED: &str = "!has(self.spec.restoreFrom) || has(oldS
         .message("spec.restoreFrom is immutable: only a new store can be restored"),
     validation = Rule::new("has(self.spec.restoreFrom) || !has(oldSelf.spec.restoreFrom) || (has(oldSelf.status) && has(oldSelf.status.clusterID))")
         .message("spec.restoreFrom can be removed only when the store exists: delete this EventStore to give up its restore"),
-    validation = Rule::new(RESTORE_RETURNS_UNCHANGED)
+    validation = Rule::new(restore_returns_unchanged())
         .message("spec.restoreFrom cannot be added: only a new store can be restored"),
     validation = Rule::new("!has(self.spec.standby) || (has(self.spec.restoreFrom) && !has(self.spec.restoreFrom.position) && !has(self.spec.restoreFrom.time) && !has(self.spec.restoreFrom.backupID))")
         .message("spec.standby needs spec.restoreFrom without position, time and backupID: a standby follows the newest point"),
