@@ -54,7 +54,7 @@ stores:
       storage.autoGrow.thresholdPercent: {set: 66, also: *grow, input: "threshold_percent: 66", wrong: 99}
       updates.holdFeatureLevel: {set: true, input: "hold_feature_level: true"}
       deletionProtection: {set: true, input: "protected: true"}
-      paused: {set: true, effect: spec.paused is set}
+      paused: {set: true, effect: '"reason":"Paused"'}
       remediation.approve: {set: 0123456789abcdef, input: 0123456789abcdef}
       remediation.quorumLossGrace: {set: 77s, input: "quorum_loss_grace: 1m 17s", wrong: 1s}
       remediation.replaceAfter: {set: 99s, input: "replace_after: Some(1m 39s)", wrong: 1s}
@@ -176,8 +176,8 @@ stores:
       schemas[].versions[].description: {set: A payment, also: {schemas: [{eventType: C, versions: [{version: 1, jsonSchema: {type: object}}]}]}, effect: A payment, revert: KeepsEffect}
       schemas[].versions[].jsonSchema: {set: {required: [currency]}, also: {schemas: [{eventType: D, versions: [{version: 1}]}]}, effect: currency, revert: KeepsEffect}
       schemas[].versions[].rules: {set: ["event.data.amount > 0"], also: {schemas: [{eventType: E, versions: [{version: 1}]}]}, effect: "amount > 0", revert: KeepsEffect}
-      schemas[].versions[].upcasts[].fromVersion: {set: 5, also: {schemas: [{eventType: F, versions: [{version: 6, upcasts: [{transform: event.data}]}, {version: 5, jsonSchema: {type: object}}]}]}, effect: "from_version: 5", wrong: 0, revert: KeepsEffect}
-      schemas[].versions[].upcasts[].transform: {set: "{'cents': 0}", also: {schemas: [{eventType: G, versions: [{version: 2, upcasts: [{fromVersion: 1}]}, {version: 1, jsonSchema: {type: object}}]}]}, effect: cents, wrong: "", revert: KeepsEffect}
+      schemas[].versions[].upcasts[].fromVersion: {set: 5, also: {schemas: [{eventType: F, versions: [{version: 6, upcasts: [{transform: "{'data': event.data}"}]}, {version: 5, jsonSchema: {type: object}}]}]}, effect: "from_version: 5", wrong: 0, revert: KeepsEffect}
+      schemas[].versions[].upcasts[].transform: {set: "{'data': {'cents': 0}}", also: {schemas: [{eventType: G, versions: [{version: 2, upcasts: [{fromVersion: 1}]}, {version: 1, jsonSchema: {type: object}}]}]}, effect: cents, wrong: "", revert: KeepsEffect}
 
 subscriptions:
   - base: {}

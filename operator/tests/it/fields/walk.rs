@@ -120,7 +120,12 @@ impl Snapshot {
     }
 
     fn has(&self, text: &str) -> bool {
-        let all = format!("{} {} {}", json!(self.objects), self.resource["status"], self.stored);
+        // A refusal can quote the value.
+        let mut status = self.resource["status"].clone();
+        let conditions =
+            status.get_mut("conditions").and_then(Value::as_array_mut).into_iter().flatten();
+        conditions.filter(|it| it["status"] == "False").for_each(|it| it["message"] = Value::Null);
+        let all = format!("{} {status} {}", json!(self.objects), self.stored);
         all.contains(text) || all.replace("\\\"", "\"").contains(text)
     }
 
