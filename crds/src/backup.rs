@@ -253,6 +253,9 @@ pub struct BackupStatus {
     /// The backup that is being made. The operator writes this before it starts the backup.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub running: Option<BackupRunning>,
+    /// The pod that has last tried the location. When it is replaced, a new pod tries: it may have other keys.
+    #[serde(default, rename = "podUID", skip_serializing_if = "Option::is_none")]
+    pub pod_uid: Option<String>,
     /// The points of the continuous backup. It is updated every few seconds.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub continuous: Option<ContinuousBackupStatus>,

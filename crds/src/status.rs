@@ -193,7 +193,7 @@ pub struct StorageStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::volume_size")]
     pub accepted_size: Option<Quantity>,
-    /// The value of `spec.storage.storageClassName` after the last move; empty during one. Another class begins a move.
+    /// The value of `spec.storage.storageClassName` after the last move; empty while a claim has another class. Another class begins a move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_class: Option<String>,
     /// During a move to other volumes: the claim of the additional voter. It is deleted afterwards.

@@ -20,6 +20,10 @@ fn main() -> ExitCode {
         Err(error) => {
             let error = hide_secrets(&format!("{error:#}"));
             tracing::error!(error, "the node ends with an error");
+            // The error of a command in a running container does not end its pod.
+            if std::process::id() == 1 {
+                serve::write_termination_message(&error);
+            }
             #[allow(clippy::print_stderr, reason = "errors may occur before logging is set up")]
             {
                 eprintln!("reckon-node: {error}");

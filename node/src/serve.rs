@@ -206,18 +206,21 @@ async fn open_node(
 /// Always fails, so that the status of the pod shows the damage. `lost` is `None` without an operator.
 async fn give_up_volume(lost: Option<LostCatalogue>, error: anyhow::Error) -> anyhow::Result<Node> {
     let Some(lost) = lost.filter(|_| repair::has_lost_catalogue(&error)) else { return Err(error) };
-    // Only the kubelet creates this file.
-    let _ = File::options()
-        .write(true)
-        .open(TERMINATION_MESSAGE_PATH)
-        .and_then(|mut file| write!(file, "{error:#}"));
+    write_termination_message(&format!("{error:#}"));
     let Some(name) = lost.set_aside().await else { return Err(error) };
     anyhow::bail!(
         "{error:#}. The other voters serve, so the data is set aside as {name}, and the pod joins as a new member"
     );
 }
 
-const TERMINATION_MESSAGE_PATH: &str = "/dev/termination-log";
+/// Shows an error in the status of the pod, unless it has one. Only the kubelet creates this file.
+pub fn write_termination_message(error: &str) {
+    if let Ok(mut file) = File::options().write(true).open("/dev/termination-log")
+        && file.metadata().is_ok_and(|it| it.len() == 0)
+    {
+        let _ = file.write_all(error.as_bytes());
+    }
+}
 
 /// Refuses to run a read replica without its limit of the lag.
 fn check_role(node: &Node) -> anyhow::Result<()> {

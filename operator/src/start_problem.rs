@@ -2,9 +2,11 @@
 
 use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
 
+const CRASH_LOOP: &str = "CrashLoopBackOff";
+
 /// The reasons of waiting containers that are a problem.
 const REASONS: [&str; 7] = [
-    "CrashLoopBackOff",
+    CRASH_LOOP,
     "CreateContainerConfigError",
     "CreateContainerError",
     "ErrImageNeverPull",
@@ -37,16 +39,27 @@ pub fn describe(pod: &Pod, own: &str) -> Option<String> {
 }
 
 fn describe_waiting(container: &ContainerStatus) -> Option<String> {
-    let waiting = container.state.as_ref()?.waiting.as_ref()?;
-    let reason = waiting.reason.as_deref().filter(|reason| REASONS.contains(reason))?;
+    let state = container.state.as_ref()?;
+    let (reason, message) = match &state.terminated {
+        // The kubelet shows each further crash before it waits again.
+        Some(exit) if exit.exit_code != 0 && container.restart_count > 0 => (CRASH_LOOP, None),
+        _ => {
+            let waiting = state.waiting.as_ref()?;
+            (
+                waiting.reason.as_deref().filter(|reason| REASONS.contains(reason))?,
+                waiting.message.as_deref(),
+            )
+        }
+    };
     // The message of a backoff names only its delay.
-    let exit = container.last_state.as_ref().and_then(|state| state.terminated.as_ref());
+    let exit =
+        container.state.iter().chain(&container.last_state).find_map(|it| it.terminated.as_ref());
     let cause = exit.and_then(|exit| match exit.reason.as_deref()? {
         "OOMKilled" => Some("the container has exceeded its memory limit"),
         "StartError" => exit.message.as_deref(),
         _ => None,
     });
-    Some(quote(reason, cause.or(waiting.message.as_deref())))
+    Some(quote(reason, cause.or(message)))
 }
 
 fn quote(reason: &str, message: Option<&str>) -> String {
@@ -59,6 +72,20 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn only_a_repeated_crash_is_a_problem() {
+        for (restarts, problem) in [(0, None), (2, Some(CRASH_LOOP))] {
+            let container = json!({
+                "name": "node", "image": "", "imageID": "", "ready": false, "restartCount": restarts,
+                "state": { "terminated": { "exitCode": 1, "reason": "Error" } },
+            });
+            assert_eq!(
+                describe_waiting(&serde_json::from_value(container).unwrap()).as_deref(),
+                problem
+            );
+        }
+    }
 
     #[test]
     fn crash_loop_names_the_memory_limit() {

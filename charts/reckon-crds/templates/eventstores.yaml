@@ -3067,6 +3067,10 @@ spec:
                     description: "When the next backup is due, by the schedule or as a retry. Absent: none is due."
                     format: date-time
                     type: string
+                  podUID:
+                    description: "The pod that has last tried the location. When it is replaced, a new pod tries: it may have other keys."
+                    nullable: true
+                    type: string
                   request:
                     description: The value of `spec.backup.request` with which the newest backup began.
                     nullable: true
@@ -3856,8 +3860,8 @@ spec:
                 properties:
                   acceptedClass:
                     description: >-
-                      The value of `spec.storage.storageClassName` after the last move; empty during
-                      one. Another class begins a move.
+                      The value of `spec.storage.storageClassName` after the last move; empty while a
+                      claim has another class. Another class begins a move.
                     nullable: true
                     type: string
                   acceptedSize:

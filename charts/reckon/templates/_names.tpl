@@ -86,9 +86,9 @@ helm.sh/chart: {{ printf "%s-%s" .Chart.Name .Chart.Version | replace "+" "_" }}
 - apiGroups: [""]
   resources: [pods, persistentvolumeclaims]
   verbs: [get, list, watch, patch, delete]
-# Only for a dry run: before the operator replaces a pod, it asks whether the new one would be admitted.
+# Only for a dry run: before the operator replaces a pod or a claim, it asks whether the new one would be admitted.
 - apiGroups: [""]
-  resources: [pods]
+  resources: [pods, persistentvolumeclaims]
   verbs: [create]
 # The operator reads these objects by name. It changes and deletes only objects that it created for a store.
 - apiGroups: [""]

@@ -5,8 +5,8 @@
 //! whether it is fenced (excluded from Raft).
 
 mod archive;
-mod aside;
 mod members;
+mod moves;
 mod obstacles;
 mod read_replicas;
 mod refusals;
@@ -148,7 +148,7 @@ pub async fn observe(
         job: context.jobs.of(&store.uid().unwrap_or_default()),
         upgraded_first: None,
     };
-    Box::pin(aside::add(&context.nodes, &addresses, &mut observed)).await;
+    Box::pin(moves::add_halts(context, set.as_ref(), &addresses, &mut observed)).await;
     Ok(Some(Observation {
         store,
         observed,

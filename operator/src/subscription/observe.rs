@@ -82,7 +82,9 @@ pub async fn observe_with(
     let rival = find_rival(&subscription, &others);
     let successors = find_successors(context, &subscription, &others, now).await?;
     let mut sink = deployment.as_ref().map(|found| sink_view(found, &subscription));
-    if let Some(view) = sink.as_mut().filter(|view| view.ours && view.available < view.replicas)
+    if let Some(view) = sink
+        .as_mut()
+        .filter(|view| view.ours && (view.available < view.replicas || !view.rolled_out))
         && let Ok(Some(destination)) =
             desired.definition.as_ref().map(|it| Destination::of(&subscription.spec, it))
         && let Some(failure) = sink_failure(client, &subscription, destination).await?

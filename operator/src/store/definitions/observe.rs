@@ -74,6 +74,11 @@ async fn read_stored(
     if store.spec.encryption.as_ref().is_some_and(|it| !it.streams.is_empty()) {
         found.rules = nodes.encryption_rules(leader).await?;
     }
+    if store.spec.encryption.is_some() {
+        // The leader asks all members, so one that hangs must not delay the definitions.
+        found.master_keys =
+            nodes.key_status(leader).await.map(|it| it.master_keys).unwrap_or_default();
+    }
     if !store.spec.schemas.is_empty() {
         found.schemas = nodes.schemas(leader).await?;
     }

@@ -32,6 +32,8 @@ pub struct Stored {
     pub rules: Vec<v1::EncryptionRule>,
     pub schemas: Vec<v1::SchemaInfo>,
     pub links: Vec<v1::Link>,
+    /// Empty without `spec.encryption`.
+    pub master_keys: Vec<v1::MasterKeyStatus>,
 }
 
 /// The result of a change.
@@ -278,6 +280,16 @@ impl Planner<'_> {
             let message = format!(
                 "The Secret {name} in spec.encryption.masterKeySecret does not exist. Encrypted \
                  streams need it."
+            );
+            return unmet(reason::MASTER_KEY_MISSING, message);
+        }
+        let mut master_keys = self.observed.stored.iter().flat_map(|it| &it.master_keys);
+        if let Some(key) = master_keys.find(|it| it.keys > 0 && !it.missing_on.is_empty()) {
+            let message = format!(
+                "Master key {} is missing on {}. Encrypted streams need it: the Secret in \
+                 spec.encryption.masterKeySecret must have it.",
+                key.id,
+                key.missing_on.join(", ")
             );
             return unmet(reason::MASTER_KEY_MISSING, message);
         }

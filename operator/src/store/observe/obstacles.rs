@@ -1,14 +1,16 @@
 //! Finds out whether the replacement of an outdated pod could do all that the pod does. Only a rollout causes these
 //! requests.
 
-mod dry_run;
+mod abilities;
+pub(super) mod dry_run;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, PersistentVolumeClaim, Pod, Secret};
 use kube::{Client, ResourceExt};
 use reckon_crds::EventStore;
 
-use crate::nodes::{Address, Nodes};
+use self::abilities::Pair;
+use crate::nodes::Address;
 use crate::requests::{self, Error};
 use crate::store::context::Context;
 use crate::store::plan::{Obstacle, PodView};
@@ -44,12 +46,17 @@ pub(super) async fn add(
         obstacle = dry_run::find_refusal(&context.client, set, old).await;
     }
     let address = |name: &str| rollout.addresses.iter().find(|it| it.pod == name);
-    let new = current.iter().filter(|it| it.ready).find_map(|it| address(&it.name));
+    let job =
+        context.jobs.of(&rollout.store.uid().unwrap_or_default()).filter(|it| it.ended.is_none());
+    let busy = job.as_ref().map(|job| job.pod.as_str());
+    let pick = |views: &[&mut PodView]| {
+        let ready = views.iter().filter(|it| it.ready).filter_map(|it| address(&it.name));
+        ready.min_by_key(|it| Some(it.pod.as_str()) == busy)
+    };
     if obstacle.is_none()
-        && let Some((old, new)) = address(&old.name_any()).zip(new)
+        && let Some((old, new)) = pick(&outdated).zip(pick(&current))
     {
-        obstacle =
-            find_lost_ability(&context.nodes, rollout.store, old, new).await.map(Obstacle::Lasting);
+        obstacle = Pair { old, new, busy }.find_lost(&context.nodes, rollout.store).await;
     }
     for view in outdated {
         view.obstacle.clone_from(&obstacle);
@@ -77,28 +84,4 @@ async fn find_missing_object(
         }
     }
     Ok(None)
-}
-
-/// What a pod of the newest template cannot do, although an outdated one can.
-async fn find_lost_ability(
-    nodes: &Nodes,
-    store: &EventStore,
-    old: &Address,
-    new: &Address,
-) -> Option<String> {
-    if store.spec.encryption.is_some()
-        && let Ok(status) = nodes.key_status(old).await
-        && let Some(lost) = status.master_keys.iter().find(|key| {
-            key.keys > 0 && key.missing_on.contains(&new.pod) && !key.missing_on.contains(&old.pod)
-        })
-    {
-        return Some(format!(
-            "the new pod {} lacks master key {}, which encrypted streams need",
-            new.pod, lost.id
-        ));
-    }
-    let url = &store.spec.backup.as_ref()?.url;
-    let refusal = nodes.probe_backups(new, url).await.err()?;
-    nodes.probe_backups(old, url).await.ok()?;
-    Some(format!("the new pod {} cannot read the backups: {}", new.pod, refusal.message()))
 }

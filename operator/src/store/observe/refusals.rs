@@ -18,9 +18,17 @@ pub(super) async fn view_with_refusal(
 ) -> Option<SetView> {
     let set = set?;
     let mut view = set_view(set);
-    if (0..view.replicas).any(|ordinal| pods.iter().all(|pod| pod.ordinal != ordinal)) {
+    let missing =
+        (0..view.replicas).filter(|ordinal| pods.iter().all(|pod| pod.ordinal != *ordinal));
+    let missing: Vec<_> =
+        missing.map(|ordinal| format!("Pod {}-{ordinal} ", set.name_any())).collect();
+    if !missing.is_empty() {
         let namespace = set.namespace().unwrap_or_default();
-        view.pod_refusal = find_last_refusal(client, &namespace, &view.uid).await;
+        let last = find_last_refusal(client, &namespace, &view.uid).await;
+        // An event outlasts its cause. The deletion of a claim ends by itself.
+        view.pod_refusal = last.filter(|note| {
+            missing.iter().any(|pod| note.contains(pod)) && !note.ends_with("is being deleted")
+        });
     }
     Some(view)
 }

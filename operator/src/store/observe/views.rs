@@ -19,8 +19,8 @@ use crate::store::resources::{
 };
 use crate::{ownership, start_problem};
 
-/// The maximum length of the description of a damage.
-const DAMAGE_CHARS_MAX: usize = 160;
+/// The maximum length of the error with which a node has ended.
+const LAST_ERROR_CHARS_MAX: usize = 240;
 
 /// The parts of a volume that a new member gets too.
 const DATA_PARTS: [&str; 4] = ["log", "records", "runs", "catalogue"];
@@ -107,7 +107,7 @@ pub(super) fn node_view(status: &v1::StatusResponse) -> NodeView {
         format_version: status.format_version,
         disk: disk_view(status),
         data_bytes: DATA_PARTS.iter().filter_map(|part| status.bytes.get(*part)).sum(),
-        aside: None,
+        halt: None,
         continuous_backup: status.continuous_backup.clone(),
         standby: status.standby.clone(),
         replaced: status.replaced,
@@ -139,7 +139,7 @@ fn disk_view(status: &v1::StatusResponse) -> Option<DiskView> {
     (total_bytes > 0).then_some(DiskView { total_bytes, available_bytes })
 }
 
-/// A node writes one only if its volume is damaged.
+/// A node writes the error with which it ends.
 fn termination_message(pod: &Pod) -> Option<String> {
     let node = pod
         .status
@@ -150,7 +150,7 @@ fn termination_message(pod: &Pod) -> Option<String> {
         .find(|it| it.name == NODE_CONTAINER)?;
     let ended = node.state.iter().chain(&node.last_state).find_map(|it| it.terminated.as_ref())?;
     let message = ended.message.as_ref().filter(|_| ended.reason.as_deref() == Some("Error"))?;
-    Some(message.chars().take(DAMAGE_CHARS_MAX).collect())
+    Some(message.chars().take(LAST_ERROR_CHARS_MAX).collect())
 }
 
 pub(super) fn pod_view(
@@ -174,7 +174,7 @@ pub(super) fn pod_view(
         revision: revision::of_pod(pod, set, store),
         role_label: pod.labels().get(LABEL_ROLE).cloned(),
         start_problem: start_problem::describe(pod, NODE_CONTAINER),
-        damage: termination_message(pod),
+        last_error: termination_message(pod),
         obstacle: None,
         node,
         name,

@@ -127,8 +127,15 @@ impl BackupPlanner<'_> {
         if let Some(job) = &observed.job {
             return match &job.ended {
                 _ if is_obsolete(observed, job) => Some(Action::ForgetJob),
-                Some(ended) if job.kind != JobKind::Restore => Some(self.record_result(job, ended)),
-                _ => None,
+                _ if job.kind == JobKind::Restore => None,
+                // The end of its pod is no fault of the backups. The next pod finds out what the job has achieved.
+                Some(Ended { outcome: Err(_), .. })
+                    if observed.pod(&job.pod).is_none_or(|pod| pod.deleting) =>
+                {
+                    Some(Action::ForgetJob)
+                }
+                Some(ended) => Some(self.record_result(job, ended)),
+                None => None,
             };
         }
         let split = observed.checked.as_ref();
@@ -146,7 +153,7 @@ impl BackupPlanner<'_> {
             return None;
         }
         let failed_at = self.status.last_failure.as_ref().and(due_at);
-        if failed_at.is_some_and(|due_at| due_at > observed.now) {
+        if failed_at.is_some_and(|due_at| due_at > observed.now) && !self.has_new_pod() {
             return None;
         }
         let pod = self.pick_pod(plan)?.name.clone();
@@ -174,10 +181,16 @@ impl BackupPlanner<'_> {
             .filter(|it| self.open_request().is_none_or(|open| it.request.as_ref() == Some(open)))
     }
 
-    /// Whether the existing backups must be listed first: they never were, or a backup was running that this process
-    /// did not start.
+    /// Whether the existing backups must be listed first: they never were, a backup was running that this process
+    /// did not start, or the keys may have changed.
     fn needs_lookup(&self) -> bool {
-        self.status.url.is_none() || self.status.running.is_some()
+        self.status.url.is_none() || self.status.running.is_some() || self.has_new_pod()
+    }
+
+    /// Whether the pod that has last tried the location was replaced.
+    fn has_new_pod(&self) -> bool {
+        let pods = &self.observed.pods;
+        self.status.pod_uid.as_ref().is_some_and(|uid| pods.iter().all(|pod| pod.uid != *uid))
     }
 
     /// When the next backup is due. `None`: immediately, because there is none yet or one is requested. After a failure: after the backoff,
@@ -243,7 +256,7 @@ impl BackupPlanner<'_> {
             attempts: before.last_failure.as_ref().map_or(0, |it| it.attempts).saturating_add(1),
             request: request.clone(),
         };
-        let (status, outcome) = match (&ended.outcome, job.kind) {
+        let (mut status, outcome) = match (&ended.outcome, job.kind) {
             (Ok(newest), kind) => {
                 let begun = kind == JobKind::BackUp;
                 let mut made = newest.clone();
@@ -271,6 +284,7 @@ impl BackupPlanner<'_> {
                 (status, BackupOutcome::Failed)
             }
         };
+        status.pod_uid = self.observed.pod(&job.pod).map(|pod| pod.uid.clone());
         Action::RecordBackup { status, outcome }
     }
 
@@ -300,7 +314,7 @@ impl BackupPlanner<'_> {
             return found(Some(false), reason::SCHEDULE_INVALID, message);
         }
         if self.is_suspended() {
-            let message = "spec.backup.suspend is set: no backup is started.".to_owned();
+            let message = "spec.backup.suspend is set: only a request starts a backup.".to_owned();
             return found(None, reason::BACKUPS_SUSPENDED, message);
         }
         if let Some(secret) = &self.wanted.missing_secret {

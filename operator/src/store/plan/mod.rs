@@ -43,11 +43,11 @@ pub use answers::Answers;
 pub use archive::ArchiveView;
 pub use backup::Backups;
 pub use duty::{Duty, Failures};
-pub use moves::leaving::pods as leaving_pods;
+pub use moves::leaving::volumes as leaving_volumes;
 pub use moves::{give_up_lowered_size, grown_size, record as record_moves};
 pub use observed::{
     AutoGrow, BackupWanted, Checked, ClaimView, Desired, DiskView, Ended, Failure, FenceView,
-    GrowthStep, Job, JobKind, LogId, ManagementMode, Member, Membership, NodeView, Observed,
+    GrowthStep, Halt, Job, JobKind, LogId, ManagementMode, Member, Membership, NodeView, Observed,
     Obstacle, PodView, Resize, RetentionView, SetView, event_time, ordinal, quorum, whole_seconds,
 };
 pub use provisioning::{ClaimClass, PendingClaim};
@@ -313,7 +313,7 @@ fn plan_existing(observed: &Observed) -> Plan {
     version::block_refused(observed, &mut plan);
     provisioning::report(observed, &mut plan);
     restart::report_start_problems(observed, &mut plan.verdict);
-    restart::report_damage(observed, &mut plan.verdict);
+    restart::report_last_errors(observed, &mut plan.verdict);
     if observed.set.as_ref().is_some_and(|set| set.deleting) {
         // If it were applied during its deletion, it might vanish or come back unchanged. Its pods keep running
         // meanwhile.

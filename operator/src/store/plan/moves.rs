@@ -13,7 +13,7 @@ use reckon_crds::StorageStatus;
 use super::membership::Store;
 use super::verdict::{Finding, Outcome, Verdict, reason};
 use super::{
-    Action, ClaimClass, ClaimView, ManagementMode, Member, Observed, Obstacle, Plan, SetView,
+    Action, ClaimClass, ClaimView, Halt, ManagementMode, Member, Observed, Obstacle, Plan, SetView,
 };
 use crate::store::resources::{Names, bytes, quantity};
 
@@ -93,10 +93,12 @@ pub(super) fn plan(observed: &Observed, plan: &mut Plan) {
         return;
     }
     let is_formed = observed.status.cluster_id.is_some();
+    let is_stable = plan.remediation.is_none() && (!is_formed || observed.membership.is_some());
+    // A refused claim keeps the later pods from being created too, so only another template brings the quorum back.
+    let is_refused = observed.set.as_ref().is_some_and(|set| set.pod_refusal.is_some());
     let may_act = observed.desired.mode == ManagementMode::Full
         && plan.shape.is_some()
-        && plan.remediation.is_none()
-        && (!is_formed || observed.membership.is_some());
+        && (is_stable || is_refused);
     let is_outdated = observed.set.as_ref().is_some_and(|set| is_template_outdated(observed, set));
     if is_outdated || !is_recorded(observed) {
         // The template may be the only record of the class, so growth must not replace it.
@@ -122,11 +124,11 @@ pub(super) fn plan(observed: &Observed, plan: &mut Plan) {
     }
     let Some(claim) = find_unmoved(observed) else { return };
     let when = if may_act && is_formed { "" } else { " when the store runs" };
-    let message = match leaving::find_aside(observed) {
-        Some(Obstacle::Lasting(cause)) => {
-            return report_halt(plan, reason::DATA_SET_ASIDE, cause.clone());
+    let message = match leaving::find_halt(observed) {
+        Some(Halt { reason, obstacle: Obstacle::Lasting(cause) }) => {
+            return report_halt(plan, reason, format!("{cause}."));
         }
-        Some(Obstacle::Passing(cause)) => cause.clone(),
+        Some(Halt { obstacle: Obstacle::Passing(cause), .. }) => format!("{cause}."),
         None => format!(
             "The members move to the volumes in spec.storage{when}; claim {} is still the old one.",
             claim.name
@@ -144,7 +146,7 @@ pub(super) fn plan(observed: &Observed, plan: &mut Plan) {
 
 /// Reports that a move waits for a person.
 fn report_halt(plan: &mut Plan, reason: &'static str, message: String) {
-    if plan.verdict.outcome == Outcome::Settled {
+    if STEP_REASONS.contains(&plan.verdict.reason) {
         plan.verdict =
             Verdict { quorum: plan.verdict.quorum, ..Verdict::stalled(reason, &message) };
     }
@@ -205,7 +207,8 @@ impl<'a> Store<'a> {
             members.iter().all(|member| member == next || (member.voter && serves(member)));
         // Its new pod would have the newest template.
         let is_kept = self.pod(next).is_some_and(|pod| pod.ready && pod.obstacle.is_some())
-            || leaving::find_aside(self.observed).is_some();
+            || self.observed.set.as_ref().is_some_and(|set| set.pod_refusal.is_some())
+            || leaving::find_halt(self.observed).is_some();
         let is_prepared = has_spare && self.has_new_template() && is_recorded(self.observed);
         (is_prepared && others_serve && !is_kept).then_some(next)
     }
@@ -223,10 +226,8 @@ impl<'a> Store<'a> {
     /// Whether the pod of this ordinal has no member, and a volume that is old or being deleted. It must not join.
     pub(super) fn awaits_new_volume(&self, ordinal: i32) -> bool {
         let runs = self.observed.pods.iter().any(|it| it.ordinal == ordinal && it.node.is_some());
-        let is_old = |it: &ClaimView| {
-            (it.deleting && runs)
-                || (must_move(self.observed, it) && leaving::is_dispensable(self.observed, it))
-        };
+        let is_old =
+            |it: &ClaimView| (it.deleting && runs) || leaving::is_given_up(self.observed, it);
         self.observed.claim(ordinal).is_some_and(is_old)
             && self.membership.members.iter().all(|member| self.ordinal(member) != Some(ordinal))
     }
@@ -241,8 +242,11 @@ impl<'a> Store<'a> {
             .claims
             .iter()
             .filter(|it| it.ordinal < self.target && self.awaits_new_volume(it.ordinal));
-        let safe =
-            claims.filter(|claim| claim.pending.is_some() || claim.deleting || self.all_up());
+        let safe = claims.filter(|claim| {
+            claim.pending.is_some()
+                || claim.deleting
+                || (self.all_up() && leaving::is_dispensable(self.observed, claim))
+        });
         safe.flat_map(|claim| release(claim, &self.observed.pods)).collect()
     }
 

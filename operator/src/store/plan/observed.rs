@@ -265,8 +265,8 @@ pub struct PodView {
     pub role_label: Option<String>,
     /// Why the pod does not start, as reported by Kubernetes, if known.
     pub start_problem: Option<String>,
-    /// The damage of the volume with which the last process of its node has ended.
-    pub damage: Option<String>,
+    /// The error with which the last process of its node has ended.
+    pub last_error: Option<String>,
     /// Why the replacement of this outdated pod could not do its work.
     pub obstacle: Option<Obstacle>,
     /// The status that its node reports; absent if the node does not answer.
@@ -280,6 +280,13 @@ pub enum Obstacle {
     Lasting(String),
     /// It may end by itself, like the outage of a webhook.
     Passing(String),
+}
+
+/// Why a move must wait.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Halt {
+    pub reason: &'static str,
+    pub obstacle: Obstacle,
 }
 
 /// A volume claim of a store.
@@ -376,8 +383,8 @@ pub struct NodeView {
     pub disk: Option<DiskView>,
     /// The size of its data, which another volume must hold.
     pub data_bytes: u64,
-    /// Why a move must not delete its volume. The node is asked only during a move.
-    pub aside: Option<Obstacle>,
+    /// Why a move must not delete its volume. It is examined only during a move.
+    pub halt: Option<Halt>,
     /// Only a leader reports it.
     pub continuous_backup: Option<v1::ContinuousBackupStatus>,
     pub standby: Option<v1::StandbyStatus>,

@@ -159,7 +159,7 @@ fn replace_next(observed: &Observed, claims: &[&ClaimView]) -> Vec<Action> {
     };
     let mut moving = claims.iter().filter(|it| moves::must_move(observed, it));
     if let Some(claim) = moving.find(|it| may_go(it.ordinal) && !is_kept(it.ordinal))
-        && moves::leaving::find_aside(observed).is_none()
+        && moves::leaving::find_halt(observed).is_none()
     {
         return moves::release(claim, &view.pods);
     }

@@ -19,7 +19,7 @@ use reckon_crds::{
 };
 
 use super::verdict::{Verdict, reason};
-use super::{Action, LogId, NodeView, Observed, PodView, quorum, whole_seconds};
+use super::{Action, LogId, NodeView, Observed, PodView, moves, quorum, whole_seconds};
 
 /// How long a store must be without a leader before its quorum counts as lost, even if volumes are known to be lost.
 /// This leaves time for an election.
@@ -197,7 +197,9 @@ fn reason_to_fence(
     let membership = observed.membership.as_ref()?;
     // A node that has just joined has an empty log. A node outside the membership that has log entries was removed. Its
     // pod needs no fence if it is about to be deleted.
-    let wanted = pod.ordinal < observed.desired.replicas;
+    let is_given_up = |claim| moves::leaving::is_given_up(observed, claim);
+    let wanted = pod.ordinal < observed.desired.replicas + i32::from(moves::needs_spare(observed))
+        && !observed.claim(pod.ordinal).is_some_and(is_given_up);
     // A membership that is older than the one the node has cannot have removed the node.
     let removed = membership.member(node.node_id).is_none()
         && node.last_log.log_index > 0

@@ -5,7 +5,7 @@ use reckon_crds::{Operation, OperationKind};
 
 use super::membership::Store;
 use super::verdict::{Outcome, Verdict, reason};
-use super::{Action, Observed, Obstacle, PodView, volumes};
+use super::{Action, NodeView, Observed, Obstacle, PodView, volumes};
 
 /// Plans the replacement of pods of a store whose membership is as specified. Adds to `actions`, and returns the
 /// operation in progress and the verdict.
@@ -83,13 +83,20 @@ pub(super) fn obstacle_verdict(pod: &PodView) -> Option<Verdict> {
     })
 }
 
-/// Replaces pods of an old template whose nodes are down. Otherwise pods of a broken template would block the template
-/// that repairs them.
+/// Replaces pods of an old template whose nodes are down or cannot join. Otherwise pods of a broken template would block
+/// the template that repairs them.
 pub(super) fn replace_broken_pods(observed: &Observed) -> Vec<Action> {
+    let is_outside = |node: &NodeView| {
+        let membership = observed.membership.as_ref();
+        node.last_log.log_index == 0
+            && membership.is_some_and(|it| it.member(node.node_id).is_none())
+    };
     observed
         .pods
         .iter()
-        .filter(|pod| is_outdated(observed, pod) && !pod.ready && pod.node.is_none())
+        .filter(|pod| {
+            is_outdated(observed, pod) && !pod.ready && pod.node.as_ref().is_none_or(is_outside)
+        })
         .filter(|pod| {
             let member = observed
                 .membership
@@ -238,16 +245,16 @@ pub(super) fn report_start_problems(observed: &Observed, verdict: &mut Verdict) 
     }
 }
 
-/// Names the damage of each pod until it has joined again.
-pub(super) fn report_damage(observed: &Observed, verdict: &mut Verdict) {
+/// Quotes the last error of each node until it is a member again.
+pub(super) fn report_last_errors(observed: &Observed, verdict: &mut Verdict) {
     let waiting = observed
         .pods
         .iter()
         .filter(|pod| pod.node.as_ref().is_none_or(|it| it.node_id == 0) && !pod.ready);
-    let damages = waiting.filter_map(|pod| {
-        Some(format!(" The node of pod {} has ended: {}.", pod.name, pod.damage.as_ref()?))
+    let errors = waiting.filter_map(|pod| {
+        Some(format!(" The node of pod {} has ended: {}.", pod.name, pod.last_error.as_ref()?))
     });
-    verdict.message.extend(damages);
+    verdict.message.extend(errors);
 }
 
 /// Whether a pod was deleted for a restart and its replacement is not up yet.

@@ -109,7 +109,7 @@ fn pod(ordinal: i32, node: Option<NodeView>) -> PodView {
         revision: Some("new".to_owned()),
         role_label: None,
         start_problem: None,
-        damage: None,
+        last_error: None,
         obstacle: None,
         node,
     }

@@ -98,6 +98,17 @@ async fn wrong_master_key_reaches_one_pod() {
 }
 
 #[tokio::test]
+async fn missing_master_key_stalls_the_store() {
+    let cluster = Cluster::with_secrets().await;
+    cluster.nodes.definitions.set_master_key_missing(&["orders-0", "orders-1", "orders-2"]);
+    cluster
+        .reconcile_until("the key is missed", |it| it.reason("Stalled") == "MasterKeyMissing")
+        .await;
+    let message = cluster.condition("Ready").unwrap()["message"].to_string();
+    assert!(message.contains("Master key first is missing on orders-0, orders-1"), "{message}");
+}
+
+#[tokio::test]
 async fn rotated_keys_replace_pods_if_they_work() {
     let cluster = Cluster::with_secrets().await;
     let before = cluster.pod_uids();

@@ -187,6 +187,37 @@ async fn move_waits_for_data_that_is_set_aside() {
 }
 
 #[tokio::test]
+async fn member_stays_while_a_quota_refuses_its_claim() {
+    let cluster = Cluster::on_class(on_fast("4Gi"), true).await;
+    let refuse = |class: &str| {
+        let claims = format!("{class}.storageclass.storage.k8s.io/persistentvolumeclaims");
+        let refusal = format!(
+            "exceeded quota: team, requested: {claims}=1, used: {claims}=4, limited: {claims}=4"
+        );
+        cluster.server.refuse_dry_runs(Some((http::StatusCode::FORBIDDEN, &refusal)));
+    };
+    refuse("other");
+    cluster.server.change(STORE, |store| store["spec"]["storage"]["size"] = json!("2Gi"));
+    for _ in 0..30 {
+        cluster.step().await;
+    }
+    let message = cluster.condition("Stalled").unwrap()["message"].to_string();
+    assert!(
+        message.contains("data-orders-0 is kept") && message.contains("exceeded quota: team"),
+        "{message}"
+    );
+    assert_eq!(cluster.claim_sizes(), ["4Gi", "4Gi", "4Gi", "2Gi"]);
+
+    // The old claim makes room in the quota of its own class.
+    refuse("fast");
+    cluster
+        .reconcile_until("the members have moved", |it| {
+            it.ready() && it.claim_sizes() == ["2Gi"; 3]
+        })
+        .await;
+}
+
+#[tokio::test]
 async fn claims_that_a_person_changed_stay() {
     let cluster = Cluster::on_class(on_fast("1Gi"), true).await;
     let pods = cluster.pod_uids();

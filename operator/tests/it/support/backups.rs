@@ -166,7 +166,7 @@ impl Backups for Node {
         _: Request<ListBackupsRequest>,
     ) -> Result<Response<ListBackupsResponse>, Status> {
         if self.store.backups.lock().locked_out == Some(self.ordinal) {
-            return Err(Status::unavailable("the access key is unknown"));
+            return Err(Reason::BackupFailed.plain("the access key is unknown"));
         }
         let backups = self.store.backups.lock().kept.clone();
         Ok(Response::new(ListBackupsResponse { backups, ..ListBackupsResponse::default() }))

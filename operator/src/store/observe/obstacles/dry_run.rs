@@ -1,14 +1,20 @@
-//! Asks the API server whether it would admit the replacement of a pod.
+//! Asks the API server whether it would admit the replacement of a pod or a claim.
+
+use std::fmt::Debug;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
-use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaimVolumeSource, Pod, Volume};
+use k8s_openapi::api::core::v1::{
+    Container, PersistentVolumeClaim, PersistentVolumeClaimVolumeSource, Pod, Volume,
+};
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::api::PostParams;
-use kube::{Client, ResourceExt};
+use kube::{Api, Client, ResourceExt};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use crate::requests::{Error, FIELD_MANAGER, api, bounded};
-use crate::store::plan::Obstacle;
+use crate::store::plan::{ClaimView, Obstacle};
 use crate::store::resources::{CLAIM_TEMPLATE, thousandths};
 
 /// In the refusal for an operator without the right to ask. Its role may come from an earlier chart.
@@ -27,9 +33,29 @@ pub(super) async fn find_refusal(
     old: &Pod,
 ) -> Option<Obstacle> {
     let pods = api::<Pod>(client, &old.namespace().unwrap_or_default());
-    let params = PostParams { dry_run: true, field_manager: Some(FIELD_MANAGER.to_owned()) };
     let new = build_replacement(set, old)?;
-    let error = bounded(pods.create(&params, &new)).await.err()?;
+    let is_counted = share_quotas(old, &new);
+    ask(&pods, &new, |resource| if is_counted { usage(old, resource) } else { 0 }).await
+}
+
+pub(in crate::store::observe) async fn find_claim_refusal(
+    client: &Client,
+    set: &StatefulSet,
+    old: &ClaimView,
+) -> Option<Obstacle> {
+    let claims = api::<PersistentVolumeClaim>(client, &set.namespace().unwrap_or_default());
+    let mut new = set.spec.as_ref()?.volume_claim_templates.as_ref()?.first()?.clone();
+    new.metadata.name = Some(old.name.clone());
+    ask(&claims, &new, |resource| claim_usage(old, resource)).await
+}
+
+/// `freed` tells what the deletion of the old object frees of a resource of a quota.
+async fn ask<K>(all: &Api<K>, new: &K, freed: impl Fn(&str) -> u128) -> Option<Obstacle>
+where
+    K: Clone + Debug + Serialize + DeserializeOwned + Sync,
+{
+    let params = PostParams { dry_run: true, field_manager: Some(FIELD_MANAGER.to_owned()) };
+    let error = bounded(all.create(&params, new)).await.err()?;
     let cause = format!("the API server refuses it: {error}");
     let Error::Kubernetes(kube::Error::Api(status)) = &error else {
         return Some(Obstacle::Passing(error.to_string()));
@@ -37,7 +63,7 @@ pub(super) async fn find_refusal(
     // The name is checked last, after all admission.
     if status.is_already_exists()
         || status.message.contains(NOT_AUTHORISED)
-        || (share_quotas(old, &new) && fits_quota_without(&status.message, old))
+        || fits_quota(&status.message, freed)
     {
         return None;
     }
@@ -88,8 +114,8 @@ fn share_quotas(old: &Pod, new: &Pod) -> bool {
     class(new).is_none_or(|name| Some(name) == class(old))
 }
 
-/// Whether a quota refuses the replacement only because the old pod still counts. Quotas are the last step of admission.
-fn fits_quota_without(refusal: &str, old: &Pod) -> bool {
+/// Whether a quota refuses the replacement only because the old object still counts. Quotas are the last step of admission.
+fn fits_quota(refusal: &str, freed: impl Fn(&str) -> u128) -> bool {
     let Some((_, amounts)) = refusal.split_once("exceeded quota: ") else { return false };
     let list = |name: &str| {
         let list = amounts.split(", ").find_map(|part| part.strip_prefix(name)).unwrap_or_default();
@@ -101,7 +127,7 @@ fn fits_quota_without(refusal: &str, old: &Pod) -> bool {
     };
     let fits = |resource: &str| {
         let needed = amount("used: ", resource)? + amount("requested: ", resource)?;
-        Some(needed <= amount("limited: ", resource)? + usage(old, resource))
+        Some(needed <= amount("limited: ", resource)? + freed(resource))
     };
     list("requested: ").all(|(resource, _)| fits(resource) != Some(false))
 }
@@ -123,6 +149,16 @@ fn usage(pod: &Pod, resource: &str) -> u128 {
     let running: u128 = spec.containers.iter().chain(sidecars).filter_map(of_container).sum();
     let overhead = spec.overhead.as_ref().and_then(|all| thousandths(all.get(name)?));
     initial.into_iter().filter_map(of_container).fold(running, u128::max) + overhead.unwrap_or(0)
+}
+
+/// The same for a claim. A resource of a quota can be that of one class.
+fn claim_usage(claim: &ClaimView, resource: &str) -> u128 {
+    let name = match resource.split_once(".storageclass.storage.k8s.io/") {
+        Some((class, _)) if claim.class.as_deref() != Some(class) => return 0,
+        Some((_, name)) => name,
+        None => resource,
+    };
+    if name == "requests.storage" { claim.requested_bytes * 1_000 } else { 1_000 }
 }
 
 #[cfg(test)]
@@ -165,8 +201,8 @@ mod tests {
             let refusal = format!(
                 "pods \"orders-0\" is forbidden: exceeded quota: team, requested: {requested}, used: {used}, limited: {limited}"
             );
-            assert_eq!(fits_quota_without(&refusal, &pod), fits, "{refusal}");
+            assert_eq!(fits_quota(&refusal, |it| usage(&pod, it)), fits, "{refusal}");
         }
-        assert!(!fits_quota_without("failed quota: team: must specify limits.cpu", &pod));
+        assert!(!fits_quota("failed quota: team: must specify limits.cpu", |_| 0));
     }
 }

@@ -6,26 +6,27 @@
 use reckon_crds::StorageStatus;
 
 use super::{must_move, needs_spare};
-use crate::store::plan::{Action, ClaimView, Observed, Obstacle, PodView};
+use crate::store::plan::{Action, ClaimView, Halt, Observed, PodView};
 
-/// The pods whose volumes the move has still to delete, also that of the spare voter.
-pub fn pods(observed: &Observed) -> Vec<&PodView> {
+/// The volumes that the move has still to delete, with their pods. That of the spare voter is one of them.
+pub fn volumes(observed: &Observed) -> Vec<(&PodView, &ClaimView)> {
     let (voters, replicas) = (observed.desired.replicas, &observed.read_replicas);
-    let of_voters = observed.pods.iter().filter(|pod| {
-        let is_old = |it: &ClaimView| must_move(observed, it) && !is_vacated(observed, it);
-        (pod.ordinal < voters && observed.claim(pod.ordinal).is_some_and(is_old))
-            || (pod.ordinal == voters && needs_spare(observed))
+    let of_voters =
+        observed.pods.iter().filter_map(|pod| Some((pod, observed.claim(pod.ordinal)?)));
+    let of_voters = of_voters.filter(|(_, claim)| {
+        (claim.ordinal < voters && must_move(observed, claim) && !is_vacated(observed, claim))
+            || (claim.ordinal == voters && needs_spare(observed))
     });
-    let of_replicas = replicas.pods.iter().filter(|pod| {
-        let claim = replicas.claims.iter().find(|it| it.ordinal == pod.ordinal);
-        Some(pod.ordinal) < replicas.count && claim.is_some_and(|it| must_move(observed, it))
+    let of_replicas = replicas.pods.iter().filter_map(|pod| {
+        let claim = replicas.claims.iter().find(|it| it.ordinal == pod.ordinal)?;
+        (Some(pod.ordinal) < replicas.count && must_move(observed, claim)).then_some((pod, claim))
     });
     of_voters.chain(of_replicas).collect()
 }
 
 /// Why no further volume may be deleted.
-pub(in crate::store::plan) fn find_aside(observed: &Observed) -> Option<&Obstacle> {
-    pods(observed).into_iter().find_map(|pod| pod.node.as_ref()?.aside.as_ref())
+pub(in crate::store::plan) fn find_halt(observed: &Observed) -> Option<&Halt> {
+    volumes(observed).into_iter().find_map(|(pod, _)| pod.node.as_ref()?.halt.as_ref())
 }
 
 /// Whether the move removes the member of this claim, or has done so.
@@ -34,12 +35,22 @@ pub(super) fn is_vacated(observed: &Observed, claim: &ClaimView) -> bool {
     storage.is_some_and(|it| it.vacated_claim.as_ref() == Some(&claim.name))
 }
 
-/// Whether an old claim without a member has nothing that the store lacks.
+/// Whether an old claim is replaced before a member joins on it. Any other one gets a member first, which then moves.
+pub(in crate::store::plan) fn is_given_up(observed: &Observed, claim: &ClaimView) -> bool {
+    let is_empty = claim.pending.is_some() || claim.deleting;
+    let is_spare = claim.ordinal >= observed.desired.replicas;
+    must_move(observed, claim) && (is_empty || is_spare || is_vacated(observed, claim))
+}
+
+/// Whether a claim that is given up has nothing that the store lacks. That of the spare voter may be a retained one, so
+/// its node must have answered, unless it cannot start.
 pub(super) fn is_dispensable(observed: &Observed, claim: &ClaimView) -> bool {
-    claim.pending.is_some()
-        || claim.deleting
-        || claim.ordinal >= observed.desired.replicas
-        || is_vacated(observed, claim)
+    let pod = observed.pods.iter().find(|pod| pod.ordinal == claim.ordinal);
+    is_vacated(observed, claim)
+        || pod.is_some_and(|pod| match &pod.node {
+            Some(node) => node.halt.is_none(),
+            None => claim.lost || pod.start_problem.is_some(),
+        })
 }
 
 /// The action that must precede the removal of the member with this ordinal.

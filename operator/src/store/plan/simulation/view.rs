@@ -63,7 +63,7 @@ impl World {
                     revision: Some(pod.revision.to_string()),
                     role_label: pod.label.map(str::to_owned),
                     start_problem: None,
-                    damage: None,
+                    last_error: None,
                     obstacle: None,
                     node,
                 }

@@ -173,6 +173,37 @@ fn several_missed_backups_cause_one_backup() {
 }
 
 #[test]
+fn new_pod_tries_the_location_at_once() {
+    let mut observed = hourly();
+    succeeded(&mut observed, "2026-11-28T12:00:10Z");
+    status(&mut observed).pod_uid = Some("pod-1".to_owned());
+    check(&observed, &[], "RecentBackup", Some("2026-11-28T13:00:00Z"));
+    observed.pods[1].uid = "replaced".to_owned();
+    check(&observed, &["LookUpBackups"], "RecentBackup", Some("2026-11-28T13:00:00Z"));
+    failed(&mut observed, "2026-11-28T12:00:20Z", 1);
+    check(&observed, &["LookUpBackups"], "BackupFailed", Some("2026-11-28T12:01:20Z"));
+}
+
+#[test]
+fn end_of_its_pod_fails_no_backup() {
+    let mut observed = hourly();
+    let outcome = Err(Failure { message: "the node is stopping".to_owned(), retryable: true });
+    observed.job = Some(Job {
+        kind: JobKind::BackUp,
+        url: URL.to_owned(),
+        pod: name(1),
+        volume_id: None,
+        started_at: observed.now,
+        progress: String::new(),
+        attempts: 1,
+        ended: Some(Ended { at: observed.now, outcome }),
+    });
+    assert_eq!(plan(&observed).actions.last().unwrap().name(), "RecordBackup");
+    observed.pods[1].deleting = true;
+    assert_eq!(plan(&observed).actions.last(), Some(&Action::ForgetJob));
+}
+
+#[test]
 fn failed_backup_is_retried_after_backoff_or_schedule() {
     let mut observed = hourly();
     succeeded(&mut observed, "2026-11-28T11:00:10Z");

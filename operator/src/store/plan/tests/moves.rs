@@ -42,3 +42,50 @@ fn member_stays_if_its_replacement_cannot_work() {
     }
     check(&observed, &[], reason::REPLACEMENT_REFUSED);
 }
+
+#[test]
+fn retained_claim_of_the_spare_is_examined_first() {
+    let mut observed = moving();
+    observed.claims[3].class = None;
+    down(&mut observed, 3);
+    members(&mut observed).pop();
+    observed.pods[3].role_label = Some("none".to_owned());
+    let mut observed = with_recorded_operation(observed);
+    check(&observed, &[], reason::MOVING_VOLUMES);
+
+    let obstacle = Obstacle::Lasting("It has a folder".to_owned());
+    let halt = Some(Halt { reason: reason::DATA_SET_ASIDE, obstacle });
+    observed.pods[3].node = Some(NodeView { halt, ..empty_node(3) });
+    check(&observed, &[], reason::DATA_SET_ASIDE);
+
+    observed.pods[3].node = Some(empty_node(3));
+    check(&observed, &["DeleteClaim", "RestartPod"], reason::MOVING_VOLUMES);
+}
+
+#[test]
+fn outdated_spare_is_replaced_before_it_joins() {
+    let mut observed = moving();
+    members(&mut observed).pop();
+    observed.pods[3] = PodView { revision: Some("old".to_owned()), ..pod(3, Some(empty_node(3))) };
+    let restart = Action::RestartPod { pod: name(3), uid: "pod-3".to_owned() };
+    assert!(plan(&observed).actions.contains(&restart));
+}
+
+#[test]
+fn member_without_room_for_its_pod_stays() {
+    let mut observed = moving();
+    down(&mut observed, 1);
+    observed.pods.remove(1);
+    observed.set.as_mut().unwrap().pod_refusal = Some("exceeded quota".to_owned());
+    assert_eq!(check(&observed, &[], reason::MEMBERS_UNREADY).operation, None);
+}
+
+#[test]
+fn refused_template_is_reverted_without_a_quorum() {
+    let mut observed = moving();
+    (observed.membership, observed.pods) = (None, Vec::new());
+    observed.desired.storage_class = Some("slow".to_owned());
+    check(&observed, &[], reason::NO_QUORUM);
+    observed.set.as_mut().unwrap().pod_refusal = Some("exceeded quota".to_owned());
+    assert!(plan(&observed).actions.iter().any(|it| it.name() == "ReplaceSet"));
+}
