@@ -110,9 +110,13 @@ def module_of(file: str, depth: int) -> str:
     return "".join(f"{part}::" for part in parts if part != "mod")
 
 
+def has_test_of_gate(source: str) -> bool:
+    return len(re.findall(r"#\[(tokio::)?test", source)) > source.count("#[ignore")
+
+
 def process_modules() -> set[str]:
     folder = ROOT / PROCESS_TESTS
-    files = (file for file in folder.rglob("*.rs") if re.search(r"#\[(tokio::)?test", file.read_text("utf-8")))
+    files = (file for file in folder.rglob("*.rs") if has_test_of_gate(file.read_text("utf-8")))
     return {module_of(str(file.relative_to(folder)), depth=1) for file in files}
 
 
