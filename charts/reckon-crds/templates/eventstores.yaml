@@ -3898,6 +3898,12 @@ spec:
                       format: date-time
                       type: string
                     type: array
+                  retainedClaimUID:
+                    description: >-
+                      The UID of a retained claim that had the name in `spareClaim` before the move.
+                      The end of the move keeps it.
+                    nullable: true
+                    type: string
                   size:
                     description: "The wanted size of each volume: the specified size, or a larger one after automatic growth."
                     maxLength: 32

@@ -181,6 +181,7 @@ impl Store<'_> {
         if !actions.iter().any(|action| matches!(action, Action::RestartPod { .. })) {
             actions.extend(restart::replace_broken_pods(self.observed));
         }
+        actions.extend(restart::make_room(self));
         actions.extend(self.delete_unused_claims());
         // One claim can be unused, lost and old at once.
         for action in self.release_lost_volumes().into_iter().chain(self.release_old_volumes()) {
@@ -566,7 +567,9 @@ impl Store<'_> {
     fn wanted_pods(&self) -> impl Iterator<Item = &PodView> {
         let pods =
             self.observed.pods.iter().filter(|pod| pod.ordinal < self.target && !pod.deleting);
-        pods.filter(|pod| !self.awaits_new_volume(pod.ordinal))
+        pods.filter(|pod| {
+            !self.awaits_new_volume(pod.ordinal) && !restart::is_broken(self.observed, pod)
+        })
     }
 
     fn waiting_verdict(&self) -> Verdict {
@@ -591,13 +594,13 @@ impl Store<'_> {
         let Some(set) = &self.observed.set else {
             return Vec::new();
         };
-        let spare = self.observed.status.storage.as_ref().and_then(|it| it.spare_claim.as_ref());
+        let storage = self.observed.status.storage.as_ref();
         let deletes_all = self.observed.desired.reclaim_policy == ReclaimPolicy::Delete;
         let bound = set.replicas.max(self.replicas());
         self.observed
             .claims
             .iter()
-            .filter(|claim| deletes_all || Some(&claim.name) == spare)
+            .filter(|claim| deletes_all || storage.is_some_and(|it| moves::is_spare(it, claim)))
             .filter(|claim| claim.ordinal >= bound && !claim.deleting)
             .filter(|claim| self.observed.pods.iter().all(|pod| pod.ordinal != claim.ordinal))
             .filter(|claim| {

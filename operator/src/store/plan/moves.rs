@@ -45,18 +45,11 @@ pub fn give_up_lowered_size(status: &mut StorageStatus, specified: Quantity) {
 /// The facts about moves for the status. A specification is accepted when no claim has to move for it.
 pub fn record(observed: &Observed, status: &mut StorageStatus) {
     let desired = &observed.desired;
-    let spare_exists = |name: &String| {
-        observed.claims.iter().any(|claim| claim.name == *name && claim.ordinal >= desired.replicas)
-    };
     let has_old_class =
         observed.set.as_ref().is_some_and(|set| set.claim_class != desired.storage_class);
     let is_unfinished =
         has_old_class || find_unmoved(observed).is_some() || find_shortage(observed).is_some();
-    status.spare_claim = if has_voter_to_move(observed) && desired.mode == ManagementMode::Full {
-        Some(format!("{}{}", Names::claim_prefix(&desired.name), desired.replicas))
-    } else {
-        status.spare_claim.take().filter(|name| is_unfinished || spare_exists(name))
-    };
+    record_spare(observed, status, is_unfinished);
     leaving::record(observed, status);
     // A retained claim of the old class moves when a member is to use it again.
     let mut claims = observed.claims.iter().chain(&observed.read_replicas.claims);
@@ -81,6 +74,29 @@ pub fn record(observed: &Observed, status: &mut StorageStatus) {
         None if status.accepted_size.is_none() => {}
         _ => status.accepted_size = Some(desired.storage_size.clone()),
     }
+}
+
+/// Records the claim of the spare voter, from the beginning of a move until that claim is deleted.
+fn record_spare(observed: &Observed, status: &mut StorageStatus, is_unfinished: bool) {
+    let desired = &observed.desired;
+    if has_voter_to_move(observed) && desired.mode == ManagementMode::Full {
+        let name = format!("{}{}", Names::claim_prefix(&desired.name), desired.replicas);
+        if status.spare_claim.as_ref() != Some(&name) {
+            status.retained_claim_uid = observed.claim(desired.replicas).map(|it| it.uid.clone());
+            status.spare_claim = Some(name);
+        }
+        return;
+    }
+    let mut unused = observed.claims.iter().filter(|it| it.ordinal >= desired.replicas);
+    if !is_unfinished && !unused.any(|claim| is_spare(status, claim)) {
+        (status.spare_claim, status.retained_claim_uid) = (None, None);
+    }
+}
+
+/// Whether a move has added a claim for its spare voter.
+pub(super) fn is_spare(status: &StorageStatus, claim: &ClaimView) -> bool {
+    status.spare_claim.as_ref() == Some(&claim.name)
+        && status.retained_claim_uid.as_ref() != Some(&claim.uid)
 }
 
 /// Replaces an outdated claim template, and reports a move. [`Store`] changes the members.

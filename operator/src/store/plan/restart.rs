@@ -63,7 +63,7 @@ pub(super) fn plan(store: &Store<'_>, actions: &mut Vec<Action>) -> (Option<Oper
             to_node_id: successor.node_id,
         }));
     } else {
-        actions.push(Action::RestartPod { pod: pod.name.clone(), uid: pod.uid.clone() });
+        actions.push(restart(pod));
     }
     (Some(operation), verdict)
 }
@@ -86,28 +86,41 @@ pub(super) fn obstacle_verdict(pod: &PodView) -> Option<Verdict> {
 /// Replaces pods of an old template whose nodes are down or cannot join. Otherwise pods of a broken template would block
 /// the template that repairs them.
 pub(super) fn replace_broken_pods(observed: &Observed) -> Vec<Action> {
-    let is_outside = |node: &NodeView| {
-        let membership = observed.membership.as_ref();
+    observed.pods.iter().filter(|pod| is_broken(observed, pod)).map(restart).collect()
+}
+
+pub(super) fn is_broken(observed: &Observed, pod: &PodView) -> bool {
+    let membership = observed.membership.as_ref();
+    let has_not_joined = |node: &NodeView| {
         node.last_log.log_index == 0
             && membership.is_some_and(|it| it.member(node.node_id).is_none())
     };
-    observed
-        .pods
-        .iter()
-        .filter(|pod| {
-            is_outdated(observed, pod) && !pod.ready && pod.node.as_ref().is_none_or(is_outside)
-        })
-        .filter(|pod| {
-            let member = observed
-                .membership
-                .as_ref()
-                .and_then(|known| known.members.iter().find(|member| member.name == pod.name));
-            member.is_none_or(|member| {
-                member.last_ack_age_ms.is_none_or(|age| age > super::membership::ACK_AGE_MS_MAX)
-            })
-        })
-        .map(|pod| Action::RestartPod { pod: pod.name.clone(), uid: pod.uid.clone() })
-        .collect()
+    let member = membership.and_then(|it| it.members.iter().find(|member| member.name == pod.name));
+    let is_silent = member
+        .and_then(|it| it.last_ack_age_ms)
+        .is_none_or(|age| age > super::membership::ACK_AGE_MS_MAX);
+    is_outdated(observed, pod)
+        && !pod.ready
+        && pod.node.as_ref().is_none_or(has_not_joined)
+        && is_silent
+}
+
+/// Deletes surplus pods while another one is refused. The controller of the `StatefulSet` stops at the refusal, although
+/// their deletion may free the quota.
+pub(super) fn make_room(store: &Store<'_>) -> Vec<Action> {
+    let Some(set) = store.observed.set.as_ref().filter(|set| set.pod_refusal.is_some()) else {
+        return Vec::new();
+    };
+    let is_member = |pod: &PodView| {
+        store.membership.members.iter().any(|it| store.ordinal(it) == Some(pod.ordinal))
+    };
+    let surplus =
+        store.observed.pods.iter().filter(|pod| pod.ordinal >= set.replicas.max(store.target));
+    surplus.filter(|pod| !pod.deleting && !is_member(pod)).map(restart).collect()
+}
+
+fn restart(pod: &PodView) -> Action {
+    Action::RestartPod { pod: pod.name.clone(), uid: pod.uid.clone() }
 }
 
 /// The next pod to replace, if all members are up. A ready pod also waits until all others are ready.
@@ -167,14 +180,18 @@ fn settled_verdict(store: &Store<'_>) -> Verdict {
         let (names, stalls) = (unready.join(", "), stalls(&observed.pods));
         let waiting =
             format!("Waiting for {} of {members} members: {names}.{stalls}", unready.len());
-        return match (rolling, start_problems.is_empty()) {
+        // Kubernetes reports no problem while a container runs between two crashes.
+        let mut pods = unready.iter().filter_map(|name| observed.pod(name));
+        let has_crashed = pods.any(|pod| pod.node.is_none() && pod.last_error.is_some());
+        return match (rolling, start_problems.is_empty() && !has_crashed) {
             // No other pod is replaced until this one is up, so a broken template affects one pod only.
             (true, false) => Verdict::stalled(
                 reason::ROLLOUT_PAUSED,
                 format!(
                     "A pod of the newest template does not start, so no other pod is replaced. \
                      {start_problems}"
-                ),
+                )
+                .trim_end(),
             ),
             (true, true) => Verdict::working(reason::ROLLING_UPDATE, waiting),
             (false, _) => Verdict::working(

@@ -187,6 +187,27 @@ async fn move_waits_for_data_that_is_set_aside() {
 }
 
 #[tokio::test]
+async fn move_and_revert_keep_a_retained_claim() {
+    let cluster = Cluster::on_class(on_fast("4Gi"), true).await;
+    cluster.server.change(STORE, |store| store["spec"]["replicas"] = json!(1));
+    cluster.reconcile_until("one voter is left", |it| it.ready() && it.pod_uids().len() == 1).await;
+    let retained = || {
+        cluster.server.get(&format!("{CLAIMS}/data-orders-1")).unwrap()["metadata"]["uid"].clone()
+    };
+    let before = retained();
+    cluster.nodes.set_aside(Some(1));
+    cluster.server.change(STORE, |store| store["spec"]["storage"]["size"] = json!("2Gi"));
+    cluster.reconcile_until("the move waits", |it| it.reason("Ready") == "DataSetAside").await;
+
+    cluster.server.change(STORE, |store| store["spec"]["storage"]["size"] = json!("4Gi"));
+    let is_reverted = |it: &Cluster| {
+        it.ready() && it.store().unwrap()["status"]["storage"].get("spareClaim").is_none()
+    };
+    cluster.reconcile_until("the move is reverted", is_reverted).await;
+    assert_eq!(retained(), before);
+}
+
+#[tokio::test]
 async fn member_stays_while_a_quota_refuses_its_claim() {
     let cluster = Cluster::on_class(on_fast("4Gi"), true).await;
     let refuse = |class: &str| {

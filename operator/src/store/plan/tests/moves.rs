@@ -68,7 +68,9 @@ fn outdated_spare_is_replaced_before_it_joins() {
     members(&mut observed).pop();
     observed.pods[3] = PodView { revision: Some("old".to_owned()), ..pod(3, Some(empty_node(3))) };
     let restart = Action::RestartPod { pod: name(3), uid: "pod-3".to_owned() };
-    assert!(plan(&observed).actions.contains(&restart));
+    let mut observed = with_recorded_operation(observed);
+    observed.pods[3].role_label = Some("none".to_owned());
+    assert_eq!(plan(&observed).actions, [restart]);
 }
 
 #[test]
@@ -78,6 +80,20 @@ fn member_without_room_for_its_pod_stays() {
     observed.pods.remove(1);
     observed.set.as_mut().unwrap().pod_refusal = Some("exceeded quota".to_owned());
     assert_eq!(check(&observed, &[], reason::MEMBERS_UNREADY).operation, None);
+}
+
+#[test]
+fn removed_spare_makes_room_for_a_voter() {
+    let mut observed = formed(3, 4);
+    members(&mut observed).pop();
+    observed.pods[3] = PodView { role_label: Some("none".to_owned()), ..pod(3, None) };
+    down(&mut observed, 1);
+    observed.pods.remove(1);
+    observed.set = Some(set(3));
+    check(&observed, &[], reason::MEMBERS_UNREADY);
+    observed.set.as_mut().unwrap().pod_refusal = Some("exceeded quota".to_owned());
+    let plan = check(&observed, &["RestartPod"], reason::MEMBERS_UNREADY);
+    assert_eq!(plan.actions[0], Action::RestartPod { pod: name(3), uid: "pod-3".to_owned() });
 }
 
 #[test]

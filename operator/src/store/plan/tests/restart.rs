@@ -186,3 +186,18 @@ fn message_counts_absent_learners_as_members() {
     let message = plan(&observed).verdict.message;
     assert!(message.starts_with("Waiting for 1 of 4 members: orders-2."), "{message}");
 }
+
+#[test]
+fn rollout_stays_paused_between_two_crashes() {
+    let mut observed = formed(3, 3);
+    observed.pods[0].revision = Some("old".to_owned());
+    down(&mut observed, 2);
+    observed.pods[2].last_error = Some("limit: unknown key".to_owned());
+    let verdict = plan(&observed).verdict;
+    assert_eq!(verdict.reason, reason::ROLLOUT_PAUSED);
+    assert!(
+        verdict
+            .message
+            .ends_with("replaced. The node of pod orders-2 has ended: limit: unknown key.")
+    );
+}
