@@ -12,6 +12,7 @@ mod objects;
 
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
+use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
 use kube::ResourceExt;
 use reckon_crds::EventStoreStatus;
 use serde_json::json;
@@ -236,23 +237,11 @@ async fn carry_out_action(
             merge::<Pod>(context, seen, name, pod, patch).await.map(drop)
         }
         Action::RestartPod { pod, uid } => delete::<Pod>(context, seen, name, pod, Some(uid)).await,
-        Action::RecordGrowth { size, .. } => {
-            let (grown_to, grown_at) = (Some(size.clone()), whole_seconds(seen.observed.now));
-            let mut growths = recent_growths(&seen.observed);
-            growths.push(grown_at.clone());
-            let specified = seen.observed.desired.storage_size.clone();
-            record_fact(context, seen, name, |status| {
-                let storage = status.storage.get_or_insert_default();
-                (storage.grown_to, storage.grown_at) = (grown_to, Some(grown_at));
-                storage.recent_growths = growths;
-                give_up_lowered_size(storage, specified);
-            })
-            .await
-        }
+        Action::RecordGrowth { size, .. } => record_growth(context, seen, name, size).await,
         Action::RecordVacated { claim } => {
             let claim = Some(claim.clone());
-            record_fact(context, seen, name, |it| {
-                it.storage.get_or_insert_default().vacated_claim = claim
+            record_fact(context, seen, name, |status| {
+                status.storage.get_or_insert_default().vacated_claim = claim;
             })
             .await
         }
@@ -278,6 +267,25 @@ async fn carry_out_action(
         }
         Action::DeleteOwned => delete_owned(context, seen, name).await,
     }
+}
+
+async fn record_growth(
+    context: &Context,
+    seen: &mut Observation,
+    name: &'static str,
+    size: &Quantity,
+) -> Result<(), Error> {
+    let (grown_to, grown_at) = (Some(size.clone()), whole_seconds(seen.observed.now));
+    let mut growths = recent_growths(&seen.observed);
+    growths.push(grown_at.clone());
+    let specified = seen.observed.desired.storage_size.clone();
+    record_fact(context, seen, name, |status| {
+        let storage = status.storage.get_or_insert_default();
+        (storage.grown_to, storage.grown_at) = (grown_to, Some(grown_at));
+        storage.recent_growths = growths;
+        give_up_lowered_size(storage, specified);
+    })
+    .await
 }
 
 /// Calls a node to carry out an action.

@@ -24,7 +24,6 @@ pub mod prefetcher;
 pub mod proposer;
 mod raft_log;
 pub mod reads;
-mod recent_misses;
 pub mod repairer;
 pub mod restored;
 mod role_changes;

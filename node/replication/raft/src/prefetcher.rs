@@ -9,13 +9,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use openraft::EntryPayload;
 use reckon_base::offload::Offload;
+use reckon_base::recent_misses::RecentMisses;
 use reckon_base::{limits, task};
 use reckon_engine::engine::{self, StateReader};
 use reckon_engine::storage::Store;
 use reckon_log::types::{Entry, Group};
 use tokio::sync::mpsc;
-
-use super::recent_misses::RecentMisses;
 
 /// Accepts groups whose blocks are to be read. Cheap to clone.
 #[derive(Debug, Clone)]

@@ -3,8 +3,6 @@
 //! A group is encoded and checksummed once; the same bytes go to disk, to peers and to apply. The proposer also limits
 //! the load: apply never waits, so commands that exceed a limit are refused here.
 
-mod undecided;
-
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -17,6 +15,7 @@ use openraft::raft::ClientWriteResult;
 use openraft::type_config::alias::OneshotReceiverOf;
 use reckon_base::environment::Clock;
 use reckon_base::gathering::Gathering;
+use reckon_base::undecided::Undecided;
 use reckon_base::{limits, task};
 use reckon_engine::engine::{
     Command, FeatureLevel, Outcome, SubscriptionCommand, encode_group, level_needed,
@@ -25,7 +24,6 @@ use reckon_log::types::{self, TypeConfig};
 use tokio::sync::{Mutex, MutexGuard, OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 use tokio::time::Instant;
 
-use self::undecided::Undecided;
 use super::RaftCore;
 use super::intake::{Admitted, Full, Intake};
 use super::prefetcher::Prefetcher;

@@ -12,5 +12,7 @@ pub mod pace;
 #[cfg(feature = "planted-bugs")]
 pub mod planted;
 pub mod rate;
+pub mod recent_misses;
 pub mod supervise;
 pub mod task;
+pub mod undecided;

@@ -42,7 +42,7 @@ pub fn status(
 pub fn problem(observed: &Observed, has_point: bool) -> Option<Finding> {
     let report = reported(observed);
     let cause = match report {
-        None => "the leader runs without it: its pod must be replaced, and needs version 0.2.4",
+        None => "the leader runs without it: its pod must be replaced, with version 0.2.4 or newer",
         Some(report) if report.makes_backup => "the leader makes a backup first",
         Some(report) if report.error.is_empty() => "the leader is uploading",
         Some(report) => &report.error,

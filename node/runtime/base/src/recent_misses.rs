@@ -3,7 +3,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use reckon_base::limits;
+use crate::limits;
 
 /// Counts blocks that were not in memory.
 #[derive(Debug, Default)]

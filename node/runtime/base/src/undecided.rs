@@ -1,4 +1,4 @@
-//! The groups that have no outcome yet. Raft can append one that it has first refused after later ones.
+//! The groups of commands that have no outcome yet. Raft can append one that it has first refused after later ones.
 
 use std::collections::BTreeSet;
 
@@ -6,10 +6,11 @@ use tokio::sync::watch;
 
 /// The undecided groups, numbered in the order in which they were formed. Cheap to clone.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Undecided(watch::Sender<BTreeSet<u64>>);
+pub struct Undecided(watch::Sender<BTreeSet<u64>>);
 
 /// A group counts as undecided until this is dropped.
-pub(super) struct Entry {
+#[derive(Debug)]
+pub struct Entry {
     groups: Undecided,
     number: u64,
 }
