@@ -210,7 +210,7 @@ fn shrinks(observed: &Observed) -> bool {
 }
 
 impl<'a> Store<'a> {
-    /// The next member to remove for its volume: one that is down, or else the leader last. All others must serve.
+    /// The next member to remove for its volume: one that is not ready, or else the leader last. All others must serve.
     pub(super) fn member_to_move(&self) -> Option<&'a Member> {
         let members = &self.membership.members;
         let serves =
@@ -221,8 +221,8 @@ impl<'a> Store<'a> {
         let has_spare = members.len() > usize::try_from(self.observed.desired.replicas).ok()?;
         let others_serve =
             members.iter().all(|member| member == next || (member.voter && serves(member)));
-        // Its new pod would have the newest template.
-        let is_kept = self.pod(next).is_some_and(|pod| pod.ready && pod.obstacle.is_some())
+        // Only its node knows of data that is set aside. Its new pod would have the newest template.
+        let is_kept = self.pod(next).is_none_or(|pod| pod.ready && pod.obstacle.is_some())
             || self.observed.set.as_ref().is_some_and(|set| set.pod_refusal.is_some())
             || leaving::find_halt(self.observed).is_some();
         let is_prepared = has_spare && self.has_new_template() && is_recorded(self.observed);

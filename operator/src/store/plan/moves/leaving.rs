@@ -5,7 +5,7 @@
 
 use reckon_crds::StorageStatus;
 
-use super::{must_move, needs_spare};
+use super::{is_spare, must_move, needs_spare};
 use crate::store::plan::{Action, ClaimView, Halt, Observed, PodView};
 
 /// The volumes that the move has still to delete, with their pods. That of the spare voter is one of them.
@@ -42,14 +42,15 @@ pub(in crate::store::plan) fn is_given_up(observed: &Observed, claim: &ClaimView
     must_move(observed, claim) && (is_empty || is_spare || is_vacated(observed, claim))
 }
 
-/// Whether a claim that is given up has nothing that the store lacks. That of the spare voter may be a retained one, so
-/// its node must have answered, unless it cannot start.
+/// Whether a claim that is given up has nothing that the store lacks. That of the spare voter may be a retained one: then
+/// its node must have answered.
 pub(super) fn is_dispensable(observed: &Observed, claim: &ClaimView) -> bool {
     let pod = observed.pods.iter().find(|pod| pod.ordinal == claim.ordinal);
+    let is_new = observed.status.storage.as_ref().is_some_and(|it| is_spare(it, claim));
     is_vacated(observed, claim)
         || pod.is_some_and(|pod| match &pod.node {
             Some(node) => node.halt.is_none(),
-            None => claim.lost || pod.start_problem.is_some(),
+            None => claim.lost || (is_new && pod.start_problem.is_some()),
         })
 }
 

@@ -34,6 +34,13 @@ fn only_a_vacated_claim_is_deleted() {
 }
 
 #[test]
+fn member_that_is_down_keeps_its_volume() {
+    let mut observed = moving();
+    down(&mut observed, 1);
+    assert_eq!(check(&observed, &[], reason::MEMBERS_UNREADY).operation, None);
+}
+
+#[test]
 fn member_stays_if_its_replacement_cannot_work() {
     let mut observed = moving();
     for pod in &mut observed.pods[..3] {
@@ -50,6 +57,8 @@ fn retained_claim_of_the_spare_is_examined_first() {
     down(&mut observed, 3);
     members(&mut observed).pop();
     observed.pods[3].role_label = Some("none".to_owned());
+    observed.pods[3].start_problem = Some("Unschedulable".to_owned());
+    observed.status.storage.as_mut().unwrap().retained_claim_uid = Some("claim-3".to_owned());
     let mut observed = with_recorded_operation(observed);
     check(&observed, &[], reason::MOVING_VOLUMES);
 
