@@ -199,7 +199,7 @@ pub struct StorageStatus {
     /// During a move to other volumes: the claim of the additional voter. It is deleted afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spare_claim: Option<String>,
-    /// The UID of a retained claim that had the name in `spareClaim` before the move. The end of the move keeps it.
+    /// The UID of a retained claim that had the name in `spareClaim` before the move or during a recovery. The end of the move keeps it.
     #[serde(default, rename = "retainedClaimUID", skip_serializing_if = "Option::is_none")]
     pub retained_claim_uid: Option<String>,
     /// During a move: the claim whose member the move removes. Only this one may be deleted.

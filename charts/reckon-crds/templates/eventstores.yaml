@@ -3900,8 +3900,8 @@ spec:
                     type: array
                   retainedClaimUID:
                     description: >-
-                      The UID of a retained claim that had the name in `spareClaim` before the move.
-                      The end of the move keeps it.
+                      The UID of a retained claim that had the name in `spareClaim` before the move
+                      or during a recovery. The end of the move keeps it.
                     nullable: true
                     type: string
                   size:

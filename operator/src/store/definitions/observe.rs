@@ -75,7 +75,7 @@ async fn read_stored(
         found.rules = nodes.encryption_rules(leader).await?;
     }
     if store.spec.encryption.is_some() {
-        // The leader asks all members, so one that hangs must not delay the definitions.
+        // The leader asks all members, so this call can fail while the others work.
         found.master_keys =
             nodes.key_status(leader).await.map(|it| it.master_keys).unwrap_or_default();
     }

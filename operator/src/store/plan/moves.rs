@@ -14,6 +14,7 @@ use super::membership::Store;
 use super::verdict::{Finding, Outcome, Verdict, reason};
 use super::{
     Action, ClaimClass, ClaimView, Halt, ManagementMode, Member, Observed, Obstacle, Plan, SetView,
+    remediation,
 };
 use crate::store::resources::{Names, bytes, quantity};
 
@@ -79,6 +80,12 @@ pub fn record(observed: &Observed, status: &mut StorageStatus) {
 /// Records the claim of the spare voter, from the beginning of a move until that claim is deleted.
 fn record_spare(observed: &Observed, status: &mut StorageStatus, is_unfinished: bool) {
     let desired = &observed.desired;
+    // A recovery can give up the spare voter, whose volume then has events that the store lacks.
+    if remediation::plan_in_progress(observed).is_some()
+        && let Some(claim) = observed.claims.iter().find(|claim| is_spare(status, claim))
+    {
+        status.retained_claim_uid = Some(claim.uid.clone());
+    }
     if has_voter_to_move(observed) && desired.mode == ManagementMode::Full {
         let name = format!("{}{}", Names::claim_prefix(&desired.name), desired.replicas);
         if status.spare_claim.as_ref() != Some(&name) {

@@ -114,3 +114,19 @@ fn refused_template_is_reverted_without_a_quorum() {
     observed.set.as_mut().unwrap().pod_refusal = Some("exceeded quota".to_owned());
     assert!(plan(&observed).actions.iter().any(|it| it.name() == "ReplaceSet"));
 }
+
+#[test]
+fn approved_recovery_retains_the_spare_claim() {
+    let mut observed = moving();
+    let retained = |observed: &Observed| {
+        let mut storage = observed.status.storage.clone().unwrap();
+        record_moves(observed, &mut storage);
+        storage.retained_claim_uid
+    };
+    assert_eq!(retained(&observed), None);
+
+    let time = "1970-01-01T00:00:00Z";
+    let plan = serde_json::json!({ "nonce": "n", "type": "NewEpoch", "summary": "", "proposedAt": time, "approvedAt": time });
+    observed.status.remediation = Some(serde_json::from_value(plan).unwrap());
+    assert_eq!(retained(&observed).as_deref(), Some("claim-3"));
+}
