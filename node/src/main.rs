@@ -87,6 +87,11 @@ fn run() -> anyhow::Result<()> {
             "this build lacks the feature jemalloc: it is slower, and keeps freed memory"
         );
     }
+    if cfg!(panic = "abort") && !is_dev {
+        tracing::warn!(
+            "this build cannot unwind: a panic ends the node, and no limit ends a validation"
+        );
+    }
     allocator::start_background_threads();
     let (folder, name) = (config.node.data_dir.clone(), config.node.name.clone());
     serve::with_console(config, console, allocator::release)

@@ -91,7 +91,7 @@ where
 {
     let incoming =
         incoming.map_ok(|stream| limits::CLIENT_KEEP_ALIVE.server(Coalesced::new(stream)));
-    let mut server = Server::builder()
+    let server = Server::builder()
         .tcp_nodelay(true)
         .http2_max_pending_accept_reset_streams(Some(EARLY_CANCELS_MAX))
         .initial_connection_window_size(limits::CLIENT_WINDOW_BYTES)
@@ -99,18 +99,25 @@ where
         .http2_max_header_list_size(limits::CALL_HEADERS_BYTES_MAX)
         .accept_http1(options.kurrentdb.is_some())
         .layer(MapRequestLayer::new(reckon_kurrentdb::confine_http1));
-    let routes = routes(&node, &metrics, options)
-        .add_service(health)
+    let mut standard = Routes::new(health)
         .add_service(reflection().build_v1()?)
         // Postman and grpcui use this version.
         .add_service(reflection().build_v1alpha()?);
+    if options.kurrentdb.is_some() {
+        reckon_kurrentdb::add_probes(&mut standard, &node);
+    }
+    let services = routes(&node, &metrics, options).finish(standard);
     // tonic sends GOAWAY only when a server ends. So each renewal ends one server and starts the next.
     let (mut incoming, mut servers) = (Box::pin(incoming), JoinSet::new());
     let mut is_open = true;
     while is_open {
         let (sender, accepted) = mpsc::unbounded();
-        let next = server.add_routes(routes.clone());
-        servers.spawn(next.serve_with_incoming_shutdown(accepted, std::future::pending()));
+        let never = std::future::pending();
+        servers.spawn(server.clone().serve_with_incoming_shutdown(
+            services.clone(),
+            accepted,
+            never,
+        ));
         is_open = tokio::select! {
             biased;
             () = stop.cancelled() => false,
@@ -137,7 +144,7 @@ async fn wait_for_renewal(node: &Node) {
 }
 
 /// Creates the services of Reckon, and starts their tasks on the current runtime.
-fn routes(node: &Node, metrics: &Metrics, options: Options) -> Routes {
+fn routes(node: &Node, metrics: &Metrics, options: Options) -> ClientRoutes {
     let monitors = Health::start(node, metrics, options.health);
     let revocations = Revocations::new(node.clone());
     let callers = Callers::start(node, &revocations, metrics);
@@ -145,7 +152,6 @@ fn routes(node: &Node, metrics: &Metrics, options: Options) -> Routes {
     let pipeline = &Pipeline::new(node, metrics, &options.requests);
     let mut routes = ClientRoutes::new(guard, node.clone(), metrics.clone());
     let data = reckon_grpc_data::add_services(&mut routes, pipeline, options.data);
-    let has_probes = options.kurrentdb.is_some();
     reckon_kurrentdb::add_services(&mut routes, pipeline, &data, options.kurrentdb);
     reckon_grpc_admin::add_services(
         &mut routes,
@@ -155,9 +161,5 @@ fn routes(node: &Node, metrics: &Metrics, options: Options) -> Routes {
         revocations,
         data.archiver,
     );
-    let mut routes = routes.finish();
-    if has_probes {
-        reckon_kurrentdb::add_probes(&mut routes, node);
-    }
     routes
 }

@@ -36,6 +36,7 @@ pub use schedule::cron_fields;
 pub mod v1 {
     include!("../generated/reckon.v1.rs");
     include!("../generated/wire_messages.rs");
+    include!("../generated/unary_requests.rs");
 
     /// The encoded `FileDescriptorSet` of all services, for reflection.
     pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("../generated/descriptors.bin");

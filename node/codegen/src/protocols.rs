@@ -1,5 +1,6 @@
 //! Generates the messages, clients and servers of both protocols.
 
+use std::fmt::Write as _;
 use std::fs;
 use std::path::Path;
 
@@ -10,6 +11,7 @@ use tonic_prost_build::Builder;
 
 use crate::json::derive_json;
 use crate::shared_calls::SharedCalls;
+use crate::write_code;
 
 /// The services that tests replace.
 const REPLACED_SERVICES: [&str; 8] =
@@ -35,6 +37,7 @@ pub fn generate_reckon(compiler: &Compiler, out: &Path) -> Result<()> {
     derive_json(builder, &descriptors).compile_fds(descriptors.clone())?;
     WITHIN_API.rewrite_methods(out)?;
     WITHIN_API.list_messages(&descriptors, ".reckon.v1.", out)?;
+    list_unary_requests(&descriptors, out)?;
     generate_partial_servers(descriptors, &out.join("partial"))
 }
 
@@ -43,6 +46,22 @@ pub fn generate_kurrentdb(compiler: &Compiler, out: &Path) -> Result<()> {
     builder(out).include_file("protocol.rs").compile_fds(descriptors.clone())?;
     OUTSIDE_API.rewrite_methods(out)?;
     OUTSIDE_API.list_messages(&descriptors, ".", out)
+}
+
+/// Implements `UnaryRequest`. The service for peers shares a request with another one, and is left out.
+fn list_unary_requests(descriptors: &FileDescriptorSet, out: &Path) -> Result<()> {
+    let mut code = String::from("crate::calls::unary::unary_requests! {\n");
+    let services = descriptors.file.iter().flat_map(|file| &file.service);
+    for service in services.filter(|service| service.name() != "Peer") {
+        let methods = service.method.iter();
+        for method in methods.filter(|it| !it.client_streaming() && !it.server_streaming()) {
+            let path = format!("/reckon.v1.{}/{}", service.name(), method.name());
+            let request = method.input_type().trim_start_matches(".reckon.v1.");
+            let answer = method.output_type().trim_start_matches(".reckon.v1.");
+            writeln!(code, "    {path:?} {request} => {answer},")?;
+        }
+    }
+    write_code(&out.join("unary_requests.rs"), &(code + "}"))
 }
 
 /// Generates `testing::partial`.

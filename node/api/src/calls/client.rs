@@ -42,7 +42,7 @@ where
 }
 
 /// The same status as in the methods that tonic generates.
-fn not_ready(error: impl Into<StdError>) -> Status {
+pub(super) fn not_ready(error: impl Into<StdError>) -> Status {
     Status::unknown(format!("Service was not ready: {}", error.into()))
 }
 

@@ -8,3 +8,4 @@ pub mod codec;
 pub mod server;
 #[cfg(test)]
 mod tests;
+pub mod unary;

@@ -2,9 +2,8 @@
 
 use tonic::Code;
 
-use super::call::rpc;
+use super::Client;
 use super::error::Error;
-use super::{Client, aggregates};
 use crate::{Reason, v1};
 
 impl Client {
@@ -13,13 +12,13 @@ impl Client {
         &self,
         request: v1::AggregateRequest,
     ) -> Result<v1::AggregateResponse, Error> {
-        let answer = self.call_while_advancing(request, rpc!(aggregates.aggregate));
+        let answer = self.call_while_advancing(request);
         answer.await.map_err(explain_missing_service)
     }
 
     /// Adds up one field of the data of events.
     pub async fn sum(&self, request: v1::SumRequest) -> Result<v1::SumResponse, Error> {
-        let answer = self.call_while_advancing(request, rpc!(aggregates.sum));
+        let answer = self.call_while_advancing(request);
         answer.await.map_err(explain_missing_service)
     }
 
@@ -28,7 +27,7 @@ impl Client {
         &self,
         request: v1::ListTypesRequest,
     ) -> Result<v1::ListTypesResponse, Error> {
-        self.call(request, rpc!(aggregates.list_types)).await
+        self.call(request).await
     }
 
     /// Counts events by type, and by the names of the fields in their data.
@@ -36,7 +35,7 @@ impl Client {
         &self,
         request: v1::StatisticsRequest,
     ) -> Result<v1::StatisticsResponse, Error> {
-        let answer = self.call_while_advancing(request, rpc!(aggregates.statistics));
+        let answer = self.call_while_advancing(request);
         answer.await.map_err(explain_missing_service)
     }
 }

@@ -2,9 +2,8 @@
 
 use uuid::Uuid;
 
-use super::call::rpc;
+use super::Client;
 use super::error::Error;
-use super::{Client, streams};
 use crate::v1;
 
 /// The state that a stream must have before an append.
@@ -47,7 +46,7 @@ impl Client {
         mut request: v1::AppendRequest,
     ) -> Result<v1::AppendResponse, Error> {
         name_events(&mut request);
-        self.call(request, rpc!(streams.append)).await
+        self.call(request).await
     }
 
     /// Appends events to one stream.

@@ -8,26 +8,26 @@ use super::call::{calls, within};
 use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
-use super::{Client, MESSAGE_BYTES_MAX, pages, streams};
+use super::{ANSWER_BYTES_MAX, Client, pages};
 use crate::v1::archives_client::ArchivesClient;
 use crate::{Reason, v1};
 
-calls! { archives;
+calls! {
     /// Tests whether a stream has an archive.
-    call archive_exists = exists(ExistsArchiveRequest) -> ExistsArchiveResponse;
+    call archive_exists(ExistsArchiveRequest) -> ExistsArchiveResponse;
     /// Deletes the oldest archives of a stream. Repeat it while the answer has `has_more`. If an answer is lost, its
     /// archives are missing in that of the retry.
-    call_long delete_archives = delete(DeleteArchivesRequest) -> DeleteArchivesResponse;
+    call_long delete_archives(DeleteArchivesRequest) -> DeleteArchivesResponse;
 }
 
-calls! { streams;
+calls! {
     /// Like [`Client::get_stream`], with the archived versions of the stream.
-    call get_stream_with_archives = get_stream(GetStreamRequest) -> GetStreamResponse;
+    call get_stream_with_archives(GetStreamRequest) -> GetStreamResponse;
 }
 
 /// Defines methods of the client that return the archives of all pages.
 macro_rules! paged {
-    ($($(#[doc = $doc:literal])+ $via:ident $method:ident = $rpc:ident($request:ident);)+) => {
+    ($($(#[doc = $doc:literal])+ $via:ident $method:ident($request:ident);)+) => {
         impl Client {$(
             $(#[doc = $doc])+
             pub fn $method(&self, request: v1::$request) -> BoxStream<'static, Result<v1::Archive, Error>> {
@@ -37,7 +37,7 @@ macro_rules! paged {
                     async move {
                         let request = v1::$request { page_token, ..request };
                         let page = client
-                            .$via(request, super::call::rpc!(archives.$rpc))
+                            .$via(request)
                             .await?;
                         Ok((page.archives, page.next_page_token))
                     }
@@ -49,9 +49,9 @@ macro_rules! paged {
 
 paged! {
     /// Lists the archives of a stream, oldest first. An error ends the list.
-    call list_archives = list(ListArchivesRequest);
+    call list_archives(ListArchivesRequest);
     /// Downloads and checks archives, and returns the intact ones. A damaged one ends the list with an error.
-    call_long verify_archives = verify(VerifyArchivesRequest);
+    call_long verify_archives(VerifyArchivesRequest);
 }
 
 impl Client {
@@ -76,7 +76,7 @@ impl Client {
     ) -> Result<v1::RestoreArchiveResponse, Error> {
         let mut total = v1::RestoreArchiveResponse::default();
         loop {
-            let page = self.call_long(request.clone(), super::call::rpc!(archives.restore)).await?;
+            let page = self.call_long(request.clone()).await?;
             total.restored += page.restored;
             total.skipped += page.skipped;
             total.renamed += page.renamed;
@@ -91,16 +91,17 @@ impl Client {
 
     /// Fails unless all members know the field `archive`. Older ones would remove events without an archive.
     pub(super) async fn check_archive_support(&self) -> Result<(), Error> {
-        let answer = self.call(v1::CheckArchiveSupportRequest {}, |channel, request| async move {
-            archives(channel).check_support(request).await.map_err(|status| {
-                if status.code() == Code::Unimplemented {
-                    Reason::FeatureLevel
-                        .plain("archives need version 0.2.1 on all members; upgrade the store")
-                } else {
-                    status
-                }
-            })
-        });
+        let answer =
+            self.call_by(v1::CheckArchiveSupportRequest {}, |channel, request| async move {
+                archives(channel).check_support(request).await.map_err(|status| {
+                    if status.code() == Code::Unimplemented {
+                        Reason::FeatureLevel
+                            .plain("archives need version 0.2.1 on all members; upgrade the store")
+                    } else {
+                        status
+                    }
+                })
+            });
         answer.await.map(drop)
     }
 }
@@ -154,5 +155,5 @@ impl ArchiveRead {
 }
 
 fn archives(channel: NodeChannel) -> ArchivesClient<NodeChannel> {
-    ArchivesClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    ArchivesClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
 }

@@ -35,21 +35,21 @@ pub enum Step<T> {
 /// The reports of a long call. The last item is [`Step::Done`] or an error.
 pub type Steps<T> = BoxStream<'static, Result<Step<T>, Error>>;
 
-calls! { backups;
+calls! {
     /// Lists the backups of a store, the oldest first.
-    call_long list_backups = list(ListBackupsRequest) -> ListBackupsResponse;
+    call_long list_backups(ListBackupsRequest) -> ListBackupsResponse;
     /// Deletes the backups that the request does not keep, and the files that no other backup uses. If the first answer
     /// is lost, the retry reports only what was left to delete.
-    call_while_advancing prune_backups = prune(PruneBackupsRequest) -> PruneBackupsResponse;
+    call_while_advancing prune_backups(PruneBackupsRequest) -> PruneBackupsResponse;
     /// Deletes the backups of a store that this one has replaced, except for the files that keep it closed.
-    call_while_advancing tidy_backups = tidy(TidyBackupsRequest) -> TidyBackupsResponse;
+    call_while_advancing tidy_backups(TidyBackupsRequest) -> TidyBackupsResponse;
     /// Returns the point that a restore would select, and what it lacks. Changes nothing.
-    call_while_advancing plan_restore = plan_restore(PlanRestoreRequest) -> PlanRestoreResponse;
+    call_while_advancing plan_restore(PlanRestoreRequest) -> PlanRestoreResponse;
     /// Declares that this store has replaced the one that it was copied from, and makes it the owner of its backups.
-    call_long take_over_backups = take_over(TakeOverRequest) -> TakeOverResponse;
+    call_long take_over_backups(TakeOverRequest) -> TakeOverResponse;
     /// Deletes one backup, and the files that no other backup uses. If the first answer is lost, the retry may fail
     /// because the backup does not exist any more.
-    call_while_advancing delete_backup = delete(DeleteBackupRequest) -> DeleteBackupResponse;
+    call_while_advancing delete_backup(DeleteBackupRequest) -> DeleteBackupResponse;
 }
 
 /// Defines methods of the client for long calls.

@@ -14,6 +14,7 @@ use super::endpoints::Target;
 use super::error::Error;
 use super::telling::Telling;
 use super::{Client, Options, Shared};
+use crate::calls::unary::{EncodedCall, UnaryRequest};
 use crate::connect::limits::transfer_time;
 use crate::erased::{Erased, ErasedCall, erase_call};
 use crate::proxy::RESUMED_HEADER;
@@ -27,23 +28,52 @@ pub(super) fn late_from(start: Instant, timeout: Duration) -> Instant {
     start + timeout / 4 * 3
 }
 
+/// How long one attempt may take.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Patience {
+    /// The timeout of an attempt, and the time to send the request.
+    Short,
+    /// The deadline of the call.
+    Long,
+    /// No limit, unless the application has set a deadline.
+    WhileAdvancing,
+}
+
 impl Client {
     /// Sends `message` until a server answers or refuses it permanently, or the deadline passes. Only for messages that
     /// are safe to send twice.
-    pub(super) async fn call<M, T, S, A>(&self, message: M, send: S) -> Result<T, Error>
+    pub(super) async fn call<M: UnaryRequest>(&self, message: M) -> Result<M::Answer, Error> {
+        Ok(self.send_encoded(encode(message), Patience::Short).await?.restore())
+    }
+
+    /// Like [`Client::call`], for calls that read much data and may take long: one attempt may use the whole deadline.
+    pub(super) async fn call_long<M: UnaryRequest>(&self, message: M) -> Result<M::Answer, Error> {
+        Ok(self.send_encoded(encode(message), Patience::Long).await?.restore())
+    }
+
+    /// Like [`Client::call_long`], but the default deadline does not end an attempt. The node ends work that does not
+    /// advance, and pings detect a node that is gone.
+    pub(super) async fn call_while_advancing<M: UnaryRequest>(
+        &self,
+        message: M,
+    ) -> Result<M::Answer, Error> {
+        Ok(self.send_encoded(encode(message), Patience::WhileAdvancing).await?.restore())
+    }
+
+    /// Like [`Client::call`] for a small message, but `send` makes each attempt.
+    pub(super) async fn call_by<M, T, S, A>(&self, message: M, send: S) -> Result<T, Error>
     where
-        M: Clone + prost::Message,
+        M: Clone + Send + Sync,
         T: Send + 'static,
         S: Fn(NodeChannel, Request<M>) -> A + Send + Sync,
         A: Future<Output = Result<Response<T>, Status>> + Send,
     {
-        let sending = transfer_time(message.encoded_len());
-        let attempt_timeout = self.shared.options.attempt_timeout.saturating_add(sending);
+        let attempt_timeout = self.shared.options.attempt_timeout;
         Ok(self.send_with_timeouts(attempt_timeout, &erase_call(&message, &send)).await?.restore())
     }
 
-    /// Like [`Client::call`], for calls that read much data and may take long: one attempt may use the whole deadline.
-    pub(super) async fn call_long<M, T, S, A>(&self, message: M, send: S) -> Result<T, Error>
+    /// Like [`Client::call_long`], but `send` makes each attempt.
+    pub(super) async fn call_long_by<M, T, S, A>(&self, message: M, send: S) -> Result<T, Error>
     where
         M: Clone + Send + Sync,
         T: Send + 'static,
@@ -54,24 +84,29 @@ impl Client {
         Ok(self.send_with_timeouts(attempt_timeout, &erase_call(&message, &send)).await?.restore())
     }
 
-    /// Like [`Client::call_long`], but the default deadline does not end an attempt. The node ends work that does not
-    /// advance, and pings detect a node that is gone.
-    pub(super) async fn call_while_advancing<M, T, S, A>(
+    /// Boxed, so that this crate compiles the attempts, and not each crate that awaits them.
+    fn send_encoded(
         &self,
-        message: M,
-        send: S,
-    ) -> Result<T, Error>
-    where
-        M: Clone + Send + Sync,
-        T: Send + 'static,
-        S: Fn(NodeChannel, Request<M>) -> A + Send + Sync,
-        A: Future<Output = Result<Response<T>, Status>> + Send,
-    {
-        Ok(self.send_while_advancing(&erase_call(&message, &send)).await?.restore())
+        call: EncodedCall,
+        patience: Patience,
+    ) -> BoxFuture<'_, Result<Erased, Error>> {
+        let options = &self.shared.options;
+        if patience == Patience::WhileAdvancing && options.deadline == Options::DEADLINE_DEFAULT {
+            return self.send_while_advancing(call);
+        }
+        let attempt_timeout = match patience {
+            Patience::Short => {
+                options.attempt_timeout.saturating_add(transfer_time(call.request_bytes()))
+            }
+            Patience::Long | Patience::WhileAdvancing => options.deadline,
+        };
+        Box::pin(self.until_answered_each(attempt_timeout, move |target, timeout| {
+            let answer = call.clone().send(target.channel, timed((), timeout));
+            async move { within(&target.address, timeout, answer).await }
+        }))
     }
 
-    /// Boxed, so that this crate compiles the attempts, and not each crate that awaits them.
-    fn send_with_timeouts<'a>(
+    pub(super) fn send_with_timeouts<'a>(
         &'a self,
         attempt_timeout: Duration,
         send: &'a ErasedCall<'_, NodeChannel>,
@@ -82,20 +117,17 @@ impl Client {
         }))
     }
 
-    fn send_while_advancing<'a>(
-        &'a self,
-        send: &'a ErasedCall<'_, NodeChannel>,
-    ) -> BoxFuture<'a, Result<Erased, Error>> {
-        if self.shared.options.deadline != Options::DEADLINE_DEFAULT {
-            return self.send_with_timeouts(self.shared.options.deadline, send);
-        }
-        Box::pin(self.until_answered(move |target, timeout| async move {
-            if let Some(token) = &target.channel.token {
-                // Pings do not cover a source of tokens that hangs. The call reports its errors.
-                within(&target.address, timeout, token.header().map(Ok)).await.map(drop)?;
+    fn send_while_advancing(&self, call: EncodedCall) -> BoxFuture<'_, Result<Erased, Error>> {
+        Box::pin(self.until_answered(move |target, timeout| {
+            let call = call.clone();
+            async move {
+                if let Some(token) = &target.channel.token {
+                    // Pings do not cover a source of tokens that hangs. The call reports its errors.
+                    within(&target.address, timeout, token.header().map(Ok)).await.map(drop)?;
+                }
+                let answer = call.send(target.channel, Request::new(())).await;
+                answer.map_err(|it| Error::of_status(&target.address, &it))
             }
-            let answer = send(target.channel, Request::new(())).await;
-            answer.map_err(|it| Error::of_status(&target.address, &it))
         }))
     }
 
@@ -207,17 +239,15 @@ impl Client {
     }
 }
 
-/// The function that sends one attempt of a call: `rpc!(streams.count)`.
-macro_rules! rpc {
-    ($service:ident.$method:ident) => {
-        |channel, request| async move { $service(channel).$method(request).await }
-    };
+/// Frees the message at once. After the wait, its memory would no longer be in the processor's cache.
+#[expect(clippy::needless_pass_by_value, reason = "the message is dropped here")]
+fn encode(message: impl UnaryRequest) -> EncodedCall {
+    message.encode_call()
 }
-pub(super) use rpc;
 
-/// Defines methods of the client for unary calls of one service that are safe to send twice.
+/// Defines methods of the client for unary calls that are safe to send twice.
 macro_rules! calls {
-    ($service:ident; $($(#[doc = $doc:literal])+ $via:ident $method:ident = $rpc:ident($request:ident) -> $response:ident;)+) => {
+    ($($(#[doc = $doc:literal])+ $via:ident $method:ident($request:ident) -> $response:ident;)+) => {
         impl Client {
             $(
                 $(#[doc = $doc])+
@@ -225,10 +255,7 @@ macro_rules! calls {
                     &self,
                     request: v1::$request,
                 ) -> Result<v1::$response, Error> {
-                    self.$via(request, |channel, request| async move {
-                        $service(channel).$rpc(request).await
-                    })
-                    .await
+                    self.$via(request).await
                 }
             )+
         }

@@ -2,27 +2,27 @@
 
 use futures::stream::BoxStream;
 
-use super::call::{calls, rpc};
+use super::call::calls;
 use super::error::Error;
-use super::{Client, causation, pages};
+use super::{Client, pages};
 use crate::v1;
 
-calls! { causation;
+calls! {
     /// Returns an event and all its causes, the first cause first. One attempt may use the whole deadline.
-    call_long cause_chain = chain(ChainRequest) -> ChainResponse;
+    call_long cause_chain(ChainRequest) -> ChainResponse;
     /// Returns the graph of an event with its causes and effects, or the graph of a correlation. One attempt may use the
     /// whole deadline.
-    call_long causation_graph = graph(GraphRequest) -> GraphResponse;
+    call_long causation_graph(GraphRequest) -> GraphResponse;
     /// Returns one page of [`Self::effects`], with its report of removed events.
-    call effects_page = effects(EffectsRequest) -> EffectsResponse;
+    call effects_page(EffectsRequest) -> EffectsResponse;
     /// Returns one page of [`Self::correlated`], with its report of removed events.
-    call correlated_page = correlated(CorrelatedRequest) -> CorrelatedResponse;
+    call correlated_page(CorrelatedRequest) -> CorrelatedResponse;
 }
 
 impl Client {
     /// Returns the event that caused an event.
     pub async fn cause(&self, request: v1::CauseRequest) -> Result<v1::Event, Error> {
-        let answer = self.call(request, rpc!(causation.cause)).await?;
+        let answer = self.call(request).await?;
         answer.event.ok_or_else(|| Error::Protocol {
             message: "the answer to Cause has no event".to_owned(),
         })

@@ -9,11 +9,11 @@ use super::error::Error;
 use super::reopen::{Reopen, Reopened};
 use crate::v1::{self, changes_client::ChangesClient};
 
-calls! { changes;
+calls! {
     /// Returns a page of the erasures after a checkpoint.
-    call list_erased_keys = list_erased_keys(ListErasedKeysRequest) -> ListErasedKeysResponse;
+    call list_erased_keys(ListErasedKeysRequest) -> ListErasedKeysResponse;
     /// Acknowledges a saved checkpoint, and shows the reader in the health of its subscription. Call it every second.
-    call report_reader = report(ReportReaderRequest) -> ReportReaderResponse;
+    call report_reader(ReportReaderRequest) -> ReportReaderResponse;
 }
 
 impl Client {
@@ -63,5 +63,5 @@ impl Reopen for FollowChanges {
 }
 
 fn changes(channel: NodeChannel) -> ChangesClient<NodeChannel> {
-    ChangesClient::new(channel).max_decoding_message_size(super::MESSAGE_BYTES_MAX)
+    ChangesClient::new(channel).max_decoding_message_size(super::ANSWER_BYTES_MAX)
 }

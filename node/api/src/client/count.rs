@@ -1,13 +1,12 @@
 //! `Count` and `Any`. A long scan is answered in parts, so it has no deadline while it advances, and continues on
 //! another node after a failure.
 
-use tonic::metadata::MetadataValue;
-use tonic::{Request, Response, Status};
+use tonic::Request;
+use tonic::metadata::{AsciiMetadataValue, MetadataValue};
 
-use super::call::rpc;
-use super::channel::NodeChannel;
+use super::Client;
 use super::error::Error;
-use super::{Client, streams};
+use crate::calls::unary::UnaryRequest;
 use crate::proxy::{FIRST_PART, PARTS_HEADER};
 use crate::v1;
 
@@ -23,7 +22,7 @@ impl Client {
         request: v1::CountRequest,
         progress: impl FnMut(&v1::CountResponse),
     ) -> Result<v1::CountResponse, Error> {
-        self.scan_in_parts(request, rpc!(streams.count), progress).await
+        self.scan_in_parts(request, progress).await
     }
 
     /// Tests whether a read with the same range and filter returns an event.
@@ -37,38 +36,38 @@ impl Client {
         request: v1::AnyRequest,
         progress: impl FnMut(&v1::AnyResponse),
     ) -> Result<v1::AnyResponse, Error> {
-        self.scan_in_parts(request, rpc!(streams.any), progress).await
+        self.scan_in_parts(request, progress).await
     }
 
-    async fn scan_in_parts<M: AnsweredInParts, A>(
+    async fn scan_in_parts<M: AnsweredInParts>(
         &self,
         mut request: M,
-        send: impl Fn(NodeChannel, Request<M>) -> A + Sync,
         mut progress: impl FnMut(&M::Answer),
-    ) -> Result<M::Answer, Error>
-    where
-        A: Future<Output = Result<Response<M::Answer>, Status>> + Send,
-    {
-        let send = &send;
-        let part = |request: M, header: MetadataValue<_>| {
-            self.call_long(request, move |channel, mut request| {
-                request.metadata_mut().insert(PARTS_HEADER, header.clone());
-                send(channel, request)
-            })
-        };
-        let mut answer = part(request.clone(), MetadataValue::from_static(FIRST_PART)).await?;
+    ) -> Result<M::Answer, Error> {
+        let mut answer = self.scan_part(&request, MetadataValue::from_static(FIRST_PART)).await?;
         while let Some(next_position) = request.continue_after(&answer) {
             progress(&answer);
-            M::add(&mut answer, part(request.clone(), next_position.into()).await?);
+            M::add(&mut answer, self.scan_part(&request, next_position.into()).await?);
         }
         Ok(answer)
+    }
+
+    async fn scan_part<M: AnsweredInParts>(
+        &self,
+        message: &M,
+        part: AsciiMetadataValue,
+    ) -> Result<M::Answer, Error> {
+        let call = message.encode_call();
+        let send = |channel, mut request: Request<()>| {
+            request.metadata_mut().insert(PARTS_HEADER, part.clone());
+            call.clone().send(channel, request)
+        };
+        Ok(self.send_with_timeouts(self.shared.options.deadline, &send).await?.restore())
     }
 }
 
 /// A request whose answer may come in parts.
-trait AnsweredInParts: Clone + Send + Sync {
-    type Answer: Send + 'static;
-
+trait AnsweredInParts: UnaryRequest {
     /// Limits the request to the rest of the state that the answer reflects, and returns the end of that state. `None`:
     /// the answer is complete.
     fn continue_after(&mut self, answer: &Self::Answer) -> Option<u64>;
@@ -78,8 +77,6 @@ trait AnsweredInParts: Clone + Send + Sync {
 macro_rules! answered_in_parts {
     ($request:ident, $answer:ident, |$all:ident, $part:ident| $add:expr) => {
         impl AnsweredInParts for v1::$request {
-            type Answer = v1::$answer;
-
             fn continue_after(&mut self, answer: &v1::$answer) -> Option<u64> {
                 let (from, last) = (answer.continue_at?, answer.next_position.saturating_sub(1));
                 let kind = Some(v1::consistency::Kind::AtLeastPosition(last));

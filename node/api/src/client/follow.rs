@@ -110,7 +110,7 @@ impl Reopen for Follow {
         let (Some(stream), Some(read_from::Kind::End(_))) = (self.stream(), from) else {
             return Ok(self);
         };
-        let first = client.call(self.request.clone(), |channel, request| async move {
+        let first = client.call_by(self.request.clone(), |channel, request| async move {
             let mut messages = subscriptions(channel).follow(request).await?.into_inner();
             messages.message().await.map(Response::new)
         });

@@ -12,17 +12,17 @@ use super::reopen::{Reopen, Reopened};
 use super::{Client, health};
 use crate::v1;
 
-calls! { health;
+calls! {
     /// Returns the health of the other members, from a node's periodic probes.
-    call health = health(HealthRequest) -> HealthResponse;
+    call health(HealthRequest) -> HealthResponse;
     /// Makes a node probe all other members, or one of them, now. One attempt may use the whole deadline.
-    call_long probe_now = probe_now(ProbeNowRequest) -> ProbeNowResponse;
+    call_long probe_now(ProbeNowRequest) -> ProbeNowResponse;
     /// Makes a node check the consistency of all members now. One attempt may use the whole deadline.
-    call_long check_now = check_now(CheckNowRequest) -> CheckNowResponse;
+    call_long check_now(CheckNowRequest) -> CheckNowResponse;
     /// Returns a node's last consistency report.
-    call_long consistency = consistency(ConsistencyRequest) -> ConsistencyResponse;
+    call_long consistency(ConsistencyRequest) -> ConsistencyResponse;
     /// Returns the status of all members, and the recent activity.
-    call_long overview = overview(OverviewRequest) -> OverviewResponse;
+    call_long overview(OverviewRequest) -> OverviewResponse;
 }
 
 impl Client {

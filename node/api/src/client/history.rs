@@ -47,7 +47,7 @@ impl ReceivedEvent {
             ..Default::default()
         };
         // The first page can be large.
-        let fits = client.call_long(request, |channel, request| async move {
+        let fits = client.call_long_by(request, |channel, request| async move {
             let call =
                 subscriptions(channel).follow(read_request(request.into_inner(), Some(0))).await?;
             self.fits_answer(call.into_inner()).await.map(Response::new)

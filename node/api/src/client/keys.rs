@@ -2,33 +2,32 @@
 
 use futures::stream::BoxStream;
 
-use super::call::{calls, rpc};
+use super::call::calls;
 use super::error::Error;
-use super::{Client, NodeChannel, pages, streams};
+use super::{Client, pages};
 use crate::v1;
 use crate::v1::erase_request::Target;
-use crate::v1::keys_client::KeysClient;
 
-calls! { keys;
+calls! {
     /// Adds or replaces a rule that says which key encrypts the new events of streams.
-    call_long encrypt = encrypt(EncryptRequest) -> EncryptResponse;
+    call_long encrypt(EncryptRequest) -> EncryptResponse;
     /// Names the data that a rule does not cover, and the shared key that it would replace. Changes nothing.
-    call_long examine_encryption_rule = examine_rule(ExamineEncryptionRuleRequest) -> ExamineEncryptionRuleResponse;
+    call_long examine_encryption_rule(ExamineEncryptionRuleRequest) -> ExamineEncryptionRuleResponse;
     /// Removes a rule. Keys and stored events do not change.
-    call remove_encryption_rule = remove_rule(RemoveEncryptionRuleRequest) -> RemoveEncryptionRuleResponse;
+    call remove_encryption_rule(RemoveEncryptionRuleRequest) -> RemoveEncryptionRuleResponse;
     /// Describes one key.
-    call get_key = get(GetKeyRequest) -> GetKeyResponse;
+    call get_key(GetKeyRequest) -> GetKeyResponse;
     /// Permits appends under the name of an erased key again.
-    call renew_key = renew(RenewKeyRequest) -> RenewKeyResponse;
+    call renew_key(RenewKeyRequest) -> RenewKeyResponse;
     /// Describes the master keys, and the copies of the key table beside backups.
-    call_long key_status = status(KeyStatusRequest) -> KeyStatusResponse;
+    call_long key_status(KeyStatusRequest) -> KeyStatusResponse;
     /// Stops updating the key table at a backup location.
-    call forget_key_location = forget_location(ForgetLocationRequest) -> ForgetLocationResponse;
+    call forget_key_location(ForgetLocationRequest) -> ForgetLocationResponse;
 }
 
-calls! { streams;
+calls! {
     /// Erases a key in the store and beside its backups. The data that it encrypts can never be read again.
-    call_long erase = erase(EraseRequest) -> EraseResponse;
+    call_long erase(EraseRequest) -> EraseResponse;
 }
 
 impl Client {
@@ -49,7 +48,7 @@ impl Client {
             let client = client.clone();
             async move {
                 let request = v1::ListEncryptionRulesRequest { page_token };
-                let page = client.call(request, rpc!(keys.list_rules)).await?;
+                let page = client.call(request).await?;
                 Ok((page.rules, page.next_page_token))
             }
         })
@@ -66,13 +65,9 @@ impl Client {
             let (client, prefix) = (client.clone(), prefix.clone());
             async move {
                 let request = v1::ListKeysRequest { prefix, page_token };
-                let page = client.call(request, rpc!(keys.list)).await?;
+                let page = client.call(request).await?;
                 Ok((page.keys, page.next_page_token))
             }
         })
     }
-}
-
-fn keys(channel: NodeChannel) -> KeysClient<NodeChannel> {
-    KeysClient::new(channel)
 }

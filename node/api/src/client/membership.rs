@@ -1,18 +1,18 @@
 //! The calls that change the membership. They are safe to send twice if the request has `seen`: the second one is
 //! refused with `MEMBERSHIP_CHANGED` if the first one took effect.
 
+use super::Client;
 use super::call::calls;
 use super::error::Error;
-use super::{Client, cluster};
 use crate::v1;
 
-calls! { cluster;
+calls! {
     /// Adds a node as a learner, after [`Client::join`].
-    call add_learner = add_learner(AddLearnerRequest) -> MembershipResponse;
+    call add_learner(AddLearnerRequest) -> MembershipResponse;
     /// Makes a learner a voter.
-    call promote_member = promote(PromoteRequest) -> MembershipResponse;
+    call promote_member(PromoteRequest) -> MembershipResponse;
     /// Removes a learner, or a voter that is not the leader.
-    call remove_member = remove(RemoveRequest) -> MembershipResponse;
+    call remove_member(RemoveRequest) -> MembershipResponse;
 }
 
 impl Client {

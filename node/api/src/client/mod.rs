@@ -85,21 +85,14 @@ use tonic::{Code, Response};
 
 use crate::Reason;
 use crate::connect::Tunnel;
+use crate::connect::limits::ANSWER_BYTES_MAX;
 use crate::v1;
-use crate::v1::aggregates_client::AggregatesClient;
 use crate::v1::backups_client::BackupsClient;
-use crate::v1::causation_client::CausationClient;
 use crate::v1::cluster_client::ClusterClient;
 use crate::v1::health_client::HealthClient;
-use crate::v1::links_client::LinksClient;
 use crate::v1::scavenge_client::ScavengeClient;
-use crate::v1::security_client::SecurityClient;
-use crate::v1::snapshots_client::SnapshotsClient;
 use crate::v1::streams_client::StreamsClient;
 use crate::v1::subscriptions_client::SubscriptionsClient;
-
-/// The largest message that the client accepts: twice the 8 MiB of events in an append, to include their other fields.
-const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;
 
 /// A client of one store. Cheap to clone: clones share their connections and the address of the leader. The first call
 /// opens a connection. Must be created and used inside a tokio runtime.
@@ -172,7 +165,7 @@ impl Client {
 
     /// Returns the committed membership from the leader.
     pub async fn members(&self) -> Result<v1::MembersResponse, Error> {
-        self.call(v1::MembersRequest {}, call::rpc!(cluster.members)).await
+        self.call(v1::MembersRequest {}).await
     }
 
     /// Transfers the leadership to a voter; with 0, to the voter with the most complete log. Returns when the new
@@ -200,8 +193,7 @@ impl Client {
     /// level. Afterwards, nodes that do not support this level cannot be members. One attempt may use the whole
     /// deadline.
     pub async fn raise_feature_level(&self) -> Result<v1::RaiseFeatureLevelResponse, Error> {
-        let raised = self
-            .call_long(v1::RaiseFeatureLevelRequest {}, call::rpc!(cluster.raise_feature_level));
+        let raised = self.call_long(v1::RaiseFeatureLevelRequest {});
         raised.await.map_err(|error| match error {
             // A leader whose version has no feature levels does not implement the call, and returns no reason.
             Error::Refused { code: Code::Unimplemented, metadata, retry_after, .. } => {
@@ -221,52 +213,32 @@ impl Client {
     /// Writes a checkpoint on every member now. With `wait`, returns when the files of the leader are on stable
     /// storage. Safe to retry. One attempt may use the whole deadline.
     pub async fn checkpoint(&self, wait: bool) -> Result<v1::CheckpointResponse, Error> {
-        self.call_long(v1::CheckpointRequest { wait }, call::rpc!(cluster.checkpoint)).await
+        self.call_long(v1::CheckpointRequest { wait }).await
     }
 }
 
-fn aggregates(channel: NodeChannel) -> AggregatesClient<NodeChannel> {
-    AggregatesClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
-}
-
 fn backups(channel: NodeChannel) -> BackupsClient<NodeChannel> {
-    BackupsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
-}
-
-fn causation(channel: NodeChannel) -> CausationClient<NodeChannel> {
-    CausationClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    BackupsClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
 }
 
 fn cluster(channel: NodeChannel) -> ClusterClient<NodeChannel> {
-    ClusterClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    ClusterClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
 }
 
 fn health(channel: NodeChannel) -> HealthClient<NodeChannel> {
-    HealthClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
-}
-
-fn links(channel: NodeChannel) -> LinksClient<NodeChannel> {
-    LinksClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    HealthClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
 }
 
 fn scavenge(channel: NodeChannel) -> ScavengeClient<NodeChannel> {
-    ScavengeClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
-}
-
-fn security(channel: NodeChannel) -> SecurityClient<NodeChannel> {
-    SecurityClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
-}
-
-fn snapshots(channel: NodeChannel) -> SnapshotsClient<NodeChannel> {
-    SnapshotsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    ScavengeClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
 }
 
 fn streams(channel: NodeChannel) -> StreamsClient<NodeChannel> {
-    StreamsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    StreamsClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
 }
 
 fn subscriptions(channel: NodeChannel) -> SubscriptionsClient<NodeChannel> {
-    SubscriptionsClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
+    SubscriptionsClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX)
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use super::backoff::Backoff;
 use super::call::{is_not_up, timed, within};
 use super::channel::NodeChannel;
 use super::error::Error;
-use super::{Client, MESSAGE_BYTES_MAX, cluster};
+use super::{ANSWER_BYTES_MAX, Client, cluster};
 use crate::v1::{self, cluster_client::ClusterClient};
 
 impl Client {
@@ -175,7 +175,7 @@ impl Client {
     /// deadline, and it sends no token: for that use [`Client::channel`].
     pub fn admin(&self, endpoint: &str) -> Result<ClusterClient<Channel>, Error> {
         let channel = self.channel(endpoint)?.channel;
-        Ok(ClusterClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX))
+        Ok(ClusterClient::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX))
     }
 
     /// Returns a channel to one endpoint with the credentials of this client, for any generated client.

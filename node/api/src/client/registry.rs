@@ -12,11 +12,11 @@ use super::reopen::{Reopen, Reopened};
 use crate::v1;
 use crate::v1::registry_client::RegistryClient;
 
-calls! { registry;
+calls! {
     /// Returns the stores in which the caller has the right `cluster/read`. One attempt may use the whole deadline.
-    call_long list_stores = list(ListStoresRequest) -> ListStoresResponse;
+    call_long list_stores(ListStoresRequest) -> ListStoresResponse;
     /// Returns one store. One attempt may use the whole deadline.
-    call_long describe_store = describe(DescribeStoreRequest) -> DescribeStoreResponse;
+    call_long describe_store(DescribeStoreRequest) -> DescribeStoreResponse;
 }
 
 impl Client {
@@ -43,5 +43,5 @@ impl Reopen for v1::WatchStoresRequest {
 }
 
 fn registry(channel: NodeChannel) -> RegistryClient<NodeChannel> {
-    RegistryClient::new(channel).max_decoding_message_size(super::MESSAGE_BYTES_MAX)
+    RegistryClient::new(channel).max_decoding_message_size(super::ANSWER_BYTES_MAX)
 }

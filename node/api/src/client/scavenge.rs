@@ -8,20 +8,20 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use tonic::Status;
 
-use super::call::{calls, rpc};
+use super::call::calls;
 use super::error::Error;
 use super::{Client, pages, scavenge};
 use crate::{Reason, v1};
 
-calls! { scavenge;
+calls! {
     /// Returns the retention rules of the store, and what they have removed.
-    call retention = get_retention(GetRetentionRequest) -> GetRetentionResponse;
+    call retention(GetRetentionRequest) -> GetRetentionResponse;
     /// Returns the retention rule that applies to a stream.
-    call retention_rule = get_retention_rule(GetRetentionRuleRequest) -> GetRetentionRuleResponse;
+    call retention_rule(GetRetentionRuleRequest) -> GetRetentionRuleResponse;
     /// Lists the subscriptions and links that have still to process removed events of a stream.
-    call list_holders = list_holders(ListHoldersRequest) -> ListHoldersResponse;
+    call list_holders(ListHoldersRequest) -> ListHoldersResponse;
     /// Makes these subscriptions and links skip the removed events of a stream.
-    call release = release(ReleaseRequest) -> ReleaseResponse;
+    call release(ReleaseRequest) -> ReleaseResponse;
 }
 
 impl Client {
@@ -33,7 +33,7 @@ impl Client {
         if request.retention.as_ref().is_some_and(|it| it.rules.iter().any(|rule| rule.archive)) {
             self.check_archive_support().await?;
         }
-        self.call(request, rpc!(scavenge.set_retention)).await
+        self.call(request).await
     }
 
     /// Removes the oldest events of streams, and returns what was removed from each. Begins at the request's
@@ -62,10 +62,10 @@ impl Client {
                 }
                 let (request, attempts) =
                     (v1::ScavengeRequest { page_token, ..request }, AtomicU32::new(0));
-                let (send, undecided) = (rpc!(scavenge.run), &attempts);
-                let answer = client.call_long(request, |channel, request| async move {
+                let undecided = &attempts;
+                let answer = client.call_long_by(request, |channel, request| async move {
                     undecided.fetch_add(1, Ordering::Relaxed);
-                    let answer = send(channel, request).await;
+                    let answer = scavenge(channel).run(request).await;
                     if !answer.as_ref().is_err_and(may_have_run) {
                         undecided.fetch_sub(1, Ordering::Relaxed);
                     }

@@ -1,23 +1,21 @@
 //! The calls of the service `Schemas`. All of them are safe to send twice.
 
-use super::call::{calls, rpc};
-use super::channel::NodeChannel;
+use super::Client;
+use super::call::calls;
 use super::error::Error;
-use super::{Client, MESSAGE_BYTES_MAX};
 use crate::v1;
-use crate::v1::schemas_client::SchemasClient;
 
-calls! { service;
+calls! {
     /// Adds a version of an event type. The same definition again changes nothing.
-    call_long register_schema = register(RegisterSchemaRequest) -> RegisterSchemaResponse;
+    call_long register_schema(RegisterSchemaRequest) -> RegisterSchemaResponse;
     /// Removes all versions of an event type.
-    call unregister_schema = unregister(UnregisterSchemaRequest) -> UnregisterSchemaResponse;
+    call unregister_schema(UnregisterSchemaRequest) -> UnregisterSchemaResponse;
     /// Returns the current version of an event type.
-    call schema_version = get_version(GetSchemaVersionRequest) -> GetSchemaVersionResponse;
+    call schema_version(GetSchemaVersionRequest) -> GetSchemaVersionResponse;
     /// Validates an event without appending it.
-    call_long validate_event = validate(ValidateEventRequest) -> ValidateEventResponse;
+    call_long validate_event(ValidateEventRequest) -> ValidateEventResponse;
     /// Converts an event to the current version of its type, without appending it.
-    call_long upcast_event = upcast(UpcastEventRequest) -> UpcastEventResponse;
+    call_long upcast_event(UpcastEventRequest) -> UpcastEventResponse;
 }
 
 impl Client {
@@ -31,7 +29,7 @@ impl Client {
             event_type: event_type.to_owned(),
             enforcement: enforcement.into(),
         };
-        let answer = self.call(request, rpc!(service.set_enforcement));
+        let answer = self.call(request);
         Ok(answer.await?.changed)
     }
 
@@ -42,17 +40,13 @@ impl Client {
         version: Option<u32>,
     ) -> Result<v1::Schema, Error> {
         let request = v1::GetSchemaRequest { event_type: event_type.to_owned(), version };
-        let answer = self.call(request, rpc!(service.get));
+        let answer = self.call(request);
         Ok(answer.await?.schema.unwrap_or_default())
     }
 
     /// Lists all event types that have a schema, ordered by name.
     pub async fn schemas(&self) -> Result<Vec<v1::SchemaInfo>, Error> {
-        let answer = self.call(v1::ListSchemasRequest {}, rpc!(service.list));
+        let answer = self.call(v1::ListSchemasRequest {});
         Ok(answer.await?.schemas)
     }
-}
-
-fn service(channel: NodeChannel) -> SchemasClient<NodeChannel> {
-    SchemasClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX)
 }

@@ -2,22 +2,22 @@
 
 use futures::stream::BoxStream;
 
-use super::call::{calls, rpc};
+use super::call::calls;
 use super::error::Error;
-use super::{Client, pages, security};
+use super::{Client, pages};
 use crate::v1;
 
-calls! { security;
+calls! {
     /// Checks a token. An invalid token is refused with the same reason as a call that uses it.
-    call verify_token = verify(VerifyTokenRequest) -> VerifyTokenResponse;
+    call verify_token(VerifyTokenRequest) -> VerifyTokenResponse;
     /// Checks a token, and that it permits an action on a resource.
-    call authorize = authorize(AuthorizeRequest) -> AuthorizeResponse;
+    call authorize(AuthorizeRequest) -> AuthorizeResponse;
     /// Revokes tokens, and all tokens that were delegated from them.
-    call revoke = revoke(RevokeRequest) -> RevokeResponse;
+    call revoke(RevokeRequest) -> RevokeResponse;
     /// Returns the revocation of a target, if it has one.
-    call check_revocation = check_revocation(CheckRevocationRequest) -> CheckRevocationResponse;
+    call check_revocation(CheckRevocationRequest) -> CheckRevocationResponse;
     /// Removes the revocation of a target. If the first answer is lost, the retry reports that there was none.
-    call undo_revocation = undo_revocation(UndoRevocationRequest) -> UndoRevocationResponse;
+    call undo_revocation(UndoRevocationRequest) -> UndoRevocationResponse;
 }
 
 impl Client {
@@ -32,7 +32,7 @@ impl Client {
             let client = client.clone();
             let request = v1::ListRevocationsRequest { page_size, page_token };
             async move {
-                let page = client.call(request, rpc!(security.list_revocations)).await?;
+                let page = client.call(request).await?;
                 Ok((page.revocations, page.next_page_token))
             }
         })

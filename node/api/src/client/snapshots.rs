@@ -4,20 +4,20 @@
 
 use futures::stream::BoxStream;
 
-use super::call::{calls, rpc};
+use super::call::calls;
 use super::error::Error;
-use super::{Client, pages, snapshots};
+use super::{Client, pages};
 use crate::v1;
 
-calls! { snapshots;
+calls! {
     /// Saves a snapshot of a stream. Replaces the snapshot with the same version. One attempt may use the whole
     /// deadline, because a snapshot may be large.
-    call_long save_snapshot = save(SaveSnapshotRequest) -> SaveSnapshotResponse;
+    call_long save_snapshot(SaveSnapshotRequest) -> SaveSnapshotResponse;
     /// Tests whether a stream has a snapshot.
-    call snapshot_exists = exists(ExistsSnapshotRequest) -> ExistsSnapshotResponse;
+    call snapshot_exists(ExistsSnapshotRequest) -> ExistsSnapshotResponse;
     /// Deletes snapshots of a stream. If the first answer is lost, the retry may count none, or fail because the
     /// snapshot does not exist any more.
-    call delete_snapshots = delete(DeleteSnapshotsRequest) -> DeleteSnapshotsResponse;
+    call delete_snapshots(DeleteSnapshotsRequest) -> DeleteSnapshotsResponse;
 }
 
 impl Client {
@@ -27,7 +27,7 @@ impl Client {
         &self,
         request: v1::LoadSnapshotRequest,
     ) -> Result<v1::Snapshot, Error> {
-        let answer = self.call_long(request, rpc!(snapshots.load)).await?;
+        let answer = self.call_long(request).await?;
         answer.snapshot.ok_or_else(|| Error::Protocol {
             message: "the answer to Load has no snapshot".to_owned(),
         })
@@ -44,7 +44,7 @@ impl Client {
             let (client, request) = (client.clone(), request.clone());
             async move {
                 let request = v1::ListSnapshotsRequest { page_token, ..request };
-                let page = client.call(request, rpc!(snapshots.list)).await?;
+                let page = client.call(request).await?;
                 Ok((page.snapshots, page.next_page_token))
             }
         })

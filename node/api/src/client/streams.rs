@@ -2,30 +2,30 @@
 
 use futures::stream::BoxStream;
 
-use super::call::{calls, rpc};
+use super::call::calls;
 use super::error::Error;
-use super::{Client, pages, streams};
+use super::{Client, pages};
 use crate::v1;
 
-calls! { streams;
+calls! {
     /// Validates a CEL expression over an event and returns its type.
-    call check_expression = check_expression(CheckExpressionRequest) -> CheckExpressionResponse;
+    call check_expression(CheckExpressionRequest) -> CheckExpressionResponse;
     /// Returns the last version that a stream had at a given time.
-    call version_at = version_at(VersionAtRequest) -> VersionAtResponse;
+    call version_at(VersionAtRequest) -> VersionAtResponse;
     /// Tests whether the store has at least one readable event.
-    call has_events = has_events(HasEventsRequest) -> HasEventsResponse;
+    call has_events(HasEventsRequest) -> HasEventsResponse;
     /// Deletes a stream. A later append opens it again. A retry returns the same answer.
-    call delete = delete(DeleteRequest) -> DeleteResponse;
+    call delete(DeleteRequest) -> DeleteResponse;
     /// Deletes a stream permanently. A retry returns the same answer.
-    call tombstone = tombstone(TombstoneRequest) -> TombstoneResponse;
+    call tombstone(TombstoneRequest) -> TombstoneResponse;
     /// Removes the events of a stream below a version. A retry returns the same answer.
-    call truncate = truncate(TruncateRequest) -> TruncateResponse;
+    call truncate(TruncateRequest) -> TruncateResponse;
 }
 
 impl Client {
     /// Describes one stream. For an unknown stream the answer has `exists` false; it is not an error.
     pub async fn get_stream(&self, request: v1::GetStreamRequest) -> Result<v1::StreamInfo, Error> {
-        let answer = self.call(request, rpc!(streams.get_stream)).await?;
+        let answer = self.call(request).await?;
         answer.stream.ok_or_else(|| Error::Protocol {
             message: "the answer to GetStream has no stream".to_owned(),
         })
@@ -33,7 +33,7 @@ impl Client {
 
     /// Returns one event by its id.
     pub async fn get_event(&self, request: v1::GetEventRequest) -> Result<v1::Event, Error> {
-        let answer = self.call(request, rpc!(streams.get_event)).await?;
+        let answer = self.call(request).await?;
         answer.event.ok_or_else(|| Error::Protocol {
             message: "the answer to GetEvent has no event".to_owned(),
         })
@@ -50,7 +50,7 @@ impl Client {
             let (client, request) = (client.clone(), request.clone());
             async move {
                 let request = v1::ListStreamsRequest { page_token, ..request };
-                let page = client.call(request, rpc!(streams.list_streams)).await?;
+                let page = client.call(request).await?;
                 Ok((page.streams, page.next_page_token))
             }
         })

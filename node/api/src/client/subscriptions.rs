@@ -6,9 +6,9 @@
 
 use futures::stream::BoxStream;
 
-use super::call::{calls, rpc};
+use super::call::calls;
 use super::error::Error;
-use super::{Client, pages, subscriptions};
+use super::{Client, pages};
 use crate::v1::{self, subscription_ref};
 
 impl v1::SubscriptionRef {
@@ -35,29 +35,29 @@ impl From<String> for v1::SubscriptionRef {
     }
 }
 
-calls! { subscriptions;
+calls! {
     /// Creates a subscription. If it exists with the same definition, nothing changes; with another definition, the
     /// call is refused.
-    call create_subscription = create(CreateSubscriptionRequest) -> CreateSubscriptionResponse;
+    call create_subscription(CreateSubscriptionRequest) -> CreateSubscriptionResponse;
     /// Changes the definition of a subscription. Fields that determine which events are selected cannot change.
-    call update_subscription = update(UpdateSubscriptionRequest) -> UpdateSubscriptionResponse;
+    call update_subscription(UpdateSubscriptionRequest) -> UpdateSubscriptionResponse;
     /// Deletes a subscription with its checkpoint and its list of parked events. If the first answer is lost, the retry
     /// may fail because the subscription does not exist any more.
-    call delete_subscription = delete(DeleteSubscriptionRequest) -> DeleteSubscriptionResponse;
+    call delete_subscription(DeleteSubscriptionRequest) -> DeleteSubscriptionResponse;
     /// Tests whether a subscription exists.
-    call subscription_exists = exists(ExistsSubscriptionRequest) -> ExistsSubscriptionResponse;
+    call subscription_exists(ExistsSubscriptionRequest) -> ExistsSubscriptionResponse;
     /// Moves the checkpoint backward or forward.
-    call reset_subscription = reset(ResetSubscriptionRequest) -> ResetSubscriptionResponse;
+    call reset_subscription(ResetSubscriptionRequest) -> ResetSubscriptionResponse;
     /// Acknowledges all events up to and including one. Never moves the checkpoint backward.
-    call ack_subscription = ack(AckRequest) -> AckResponse;
+    call ack_subscription(AckRequest) -> AckResponse;
     /// Delivers parked events again. If the first answer is lost, the retry counts only the events that were still
     /// parked.
-    call replay_parked = replay_parked(ReplayParkedRequest) -> ReplayParkedResponse;
+    call replay_parked(ReplayParkedRequest) -> ReplayParkedResponse;
     /// Discards parked events. If the first answer is lost, the retry counts only the events that were still parked.
-    call discard_parked = discard_parked(DiscardParkedRequest) -> DiscardParkedResponse;
+    call discard_parked(DiscardParkedRequest) -> DiscardParkedResponse;
     /// Returns the health of one subscription or of all. One attempt may use the whole deadline, because events are
     /// counted.
-    call_long subscription_health = health(SubscriptionHealthRequest) -> SubscriptionHealthResponse;
+    call_long subscription_health(SubscriptionHealthRequest) -> SubscriptionHealthResponse;
 }
 
 impl Client {
@@ -66,7 +66,7 @@ impl Client {
         &self,
         request: v1::GetSubscriptionRequest,
     ) -> Result<v1::Subscription, Error> {
-        let answer = self.call(request, rpc!(subscriptions.get)).await?;
+        let answer = self.call(request).await?;
         answer.subscription.ok_or_else(|| Error::Protocol {
             message: "the answer to Get has no subscription".to_owned(),
         })
@@ -83,7 +83,7 @@ impl Client {
             let (client, request) = (client.clone(), request.clone());
             async move {
                 let request = v1::ListSubscriptionsRequest { page_token, ..request };
-                let page = client.call(request, rpc!(subscriptions.list)).await?;
+                let page = client.call(request).await?;
                 Ok((page.subscriptions, page.next_page_token))
             }
         })
@@ -100,7 +100,7 @@ impl Client {
             let (client, request) = (client.clone(), request.clone());
             async move {
                 let request = v1::ListParkedRequest { page_token, ..request };
-                let page = client.call(request, rpc!(subscriptions.list_parked)).await?;
+                let page = client.call(request).await?;
                 Ok((page.events, page.next_page_token))
             }
         })

@@ -5,6 +5,9 @@ use std::time::Duration;
 /// The first size of the buffer for a single message. With tonic's 8 KiB, many open calls exceed the processor's cache.
 pub(crate) const MESSAGE_BUFFER_BYTES_MIN: usize = 256;
 
+/// The largest message that a client accepts: twice the 8 MiB of events in an append, to include their other fields.
+pub(crate) const ANSWER_BYTES_MAX: usize = 16 << 20;
+
 /// Concurrent calls on one connection. HTTP/2 delays further calls without an answer, so the limits of a node for each
 /// kind of call must apply first.
 pub const CALLS_MAX: u32 = 40_000;

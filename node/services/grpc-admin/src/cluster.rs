@@ -29,9 +29,7 @@ use reckon_requests::wire::{event, read_failed};
 use reckon_requests::{deadline, not_decided, outcome_or_status, serve};
 use reckon_telemetry::log_level;
 use tokio::time::Instant;
-use tonic::transport::Channel;
 use tonic::{Request, Status};
-use v1::cluster_client::ClusterClient;
 
 /// The cluster service of one node.
 #[derive(Debug, Clone)]
@@ -49,10 +47,7 @@ macro_rules! decide {
         let $member = $self.member()?;
         let arrival = Arrival::of($request.metadata(), MEMBERSHIP_TIMEOUT);
         let route = Route::without_retries(&$self.forwarder, &$member, arrival);
-        let call = |leader: Channel, request: Request<_>| async move {
-            ClusterClient::new(leader).$method(request).await
-        };
-        let answer = route.forward($request.get_ref(), Reason::OutcomeUnknown, &call).await?;
+        let answer = route.forward($request.get_ref(), Reason::OutcomeUnknown).await?;
         if let Some(response) = answer {
             Ok(response)
         } else {

@@ -20,7 +20,6 @@ use tokio::sync::{OwnedSemaphorePermit, watch};
 use tokio::time::Instant;
 use tonic::{Request, Status};
 use v1::CheckKind;
-use v1::health_client::HealthClient;
 use v1::watch_health_response::Message;
 
 /// The health service of one node.
@@ -79,10 +78,7 @@ impl HealthService {
         let deadline = Instant::now() + limits::OVERVIEW_FORWARD_TIMEOUT;
         let arrival = Arrival { deadline, ..Arrival::of(request.metadata(), MEMBERSHIP_TIMEOUT) };
         let route = Route::without_retries(&self.forwarder, &member, arrival);
-        let call = |leader, request: Request<_>| async move {
-            HealthClient::new(leader).overview(request).await
-        };
-        if let Ok(Some(answer)) = route.forward(request.get_ref(), Reason::NotReady, &call).await {
+        if let Ok(Some(answer)) = route.forward(request.get_ref(), Reason::NotReady).await {
             return Ok(answer);
         }
         let activity = self.health.activity.samples();

@@ -16,7 +16,6 @@ use reckon_retention::archive::Archiver;
 use reckon_retention::uncovered::{Search, Wanted};
 use tokio::time::Instant;
 use tonic::Status;
-use v1::keys_client::KeysClient;
 
 /// The keys service of one node.
 #[derive(Debug, Clone)]
@@ -29,7 +28,7 @@ pub struct KeysService {
 serve!(Keys for KeysService, control);
 
 leader_handlers! {
-    KeysService, via KeysClient::new, since FeatureLevel::DATA, |this, leading, request|;
+    KeysService, since FeatureLevel::DATA, |this, leading, request|;
     encrypt(EncryptRequest) -> EncryptResponse => this.set_rule(leading, request).await;
     examine_rule(ExamineEncryptionRuleRequest) -> ExamineEncryptionRuleResponse => {
         let (keys, rule) = (keys_of(&leading)?, wire::key_rule(request.rule)?);

@@ -17,8 +17,6 @@ use reckon_requests::leading::{Leading, Router};
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::{leader_handlers, outcome_or_status, serve, wire};
 use tonic::Status;
-use tonic::transport::Channel;
-use v1::links_client::LinksClient;
 
 use crate::gaps::{Gap, link_gaps};
 
@@ -34,7 +32,7 @@ pub struct LinksService {
 serve!(Links for LinksService, control);
 
 leader_handlers! {
-    LinksService, via client, since FeatureLevel::DATA, |this, leading, request|;
+    LinksService, since FeatureLevel::DATA, |this, leading, request|;
     create(CreateLinkRequest) -> CreateLinkResponse => this.create_here(leading, request).await;
     get(GetLinkRequest) -> GetLinkResponse => this.get_here(&leading, &request.name);
     list(ListLinksRequest) -> ListLinksResponse => this.list_here(&leading);
@@ -204,9 +202,4 @@ async fn find_removed(
     let definition = link.definition.clone().unwrap_or_default();
     let reading = move |reader: &_| link_gaps(reader, &state, &definition);
     read_state(&leading.member, leading.deadline, reading).await
-}
-
-/// Creates a client of this service on the leader.
-fn client(channel: Channel) -> LinksClient<Channel> {
-    LinksClient::new(channel).max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
 }

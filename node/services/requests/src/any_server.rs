@@ -1,6 +1,7 @@
 //! A gRPC server of any type. The layers around it are compiled once, and not for each service.
 
 use std::convert::Infallible;
+use std::fmt;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
@@ -19,11 +20,27 @@ pub(crate) struct AnyServer {
 }
 
 impl AnyServer {
-    pub fn new<S: GrpcServer>(server: S) -> Self {
-        Self {
-            name: S::NAME,
-            answer: Arc::new(move |request| Box::pin(server.clone().oneshot(request))),
-        }
+    pub fn new<S>(name: &'static str, server: S) -> Self
+    where
+        S: Service<Request<Body>, Response = Response<Body>, Error = Infallible, Future: Send>,
+        S: Clone + Send + Sync + 'static,
+    {
+        Self { name, answer: Arc::new(move |request| Box::pin(server.clone().oneshot(request))) }
+    }
+
+    /// A generated server is always ready, and boxes its future itself.
+    pub fn generated<S: GrpcServer<Future = HttpAnswer>>(server: S) -> Self {
+        Self { name: S::NAME, answer: Arc::new(move |request| server.clone().call(request)) }
+    }
+
+    pub fn answer(&self, request: Request<Body>) -> HttpAnswer {
+        (self.answer)(request)
+    }
+}
+
+impl fmt::Debug for AnyServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.name)
     }
 }
 
@@ -37,6 +54,6 @@ impl Service<Request<Body>> for AnyServer {
     }
 
     fn call(&mut self, request: Request<Body>) -> HttpAnswer {
-        (self.answer)(request)
+        self.answer(request)
     }
 }

@@ -6,14 +6,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use reckon_api::calls::unary::UnaryRequest;
 use reckon_api::trace::{TRACE_HEADER, TraceParent};
 use reckon_api::{Reason, v1};
 use reckon_engine::engine::{FeatureLevel, Outcome};
 use reckon_raft::Member;
 use tokio::time::Instant;
+use tonic::Status;
 use tonic::metadata::MetadataMap;
-use tonic::transport::Channel;
-use tonic::{Request, Response, Status};
 
 use crate::admission::Admission;
 use crate::forward::{Route, was_forwarded};
@@ -102,45 +102,31 @@ impl Executor {
 
     /// Proposes a command if this node is the leader, otherwise forwards the request. Retries until the deadline if the
     /// command was certainly not executed.
-    pub fn execute<M, T, F>(
+    pub fn execute<M: UnaryRequest>(
         &self,
         decision: Decision<M>,
         arrival: Arrival,
-        forward: impl Fn(Channel, Request<M>) -> F + Sync,
-        answer: impl FnOnce(M, Outcome) -> Option<T>,
-    ) -> impl Future<Output = Result<T, Status>>
-    where
-        M: Clone + Send + Sync,
-        T: Send + 'static,
-        F: Future<Output = Result<Response<T>, Status>> + Send,
-    {
-        self.execute_checked(decision, None, arrival, forward, answer)
+        answer: impl FnOnce(M, Outcome) -> Option<M::Answer>,
+    ) -> impl Future<Output = Result<M::Answer, Status>> {
+        self.execute_checked(decision, None, arrival, answer)
     }
 
     /// Like [`Executor::execute`]. Before each proposal, the leader applies all earlier commands and runs the check. The
     /// caller must keep out later commands that could change its result.
-    pub async fn execute_checked<M, T, F>(
+    pub async fn execute_checked<M: UnaryRequest>(
         &self,
         decision: Decision<M>,
         check: Option<Check<'_>>,
         arrival: Arrival,
-        forward: impl Fn(Channel, Request<M>) -> F + Sync,
-        answer: impl FnOnce(M, Outcome) -> Option<T>,
-    ) -> Result<T, Status>
-    where
-        M: Clone + Send + Sync,
-        T: Send + 'static,
-        F: Future<Output = Result<Response<T>, Status>> + Send,
-    {
+        answer: impl FnOnce(M, Outcome) -> Option<M::Answer>,
+    ) -> Result<M::Answer, Status> {
         let Decision { request, command, effect } = decision;
         let deadline = arrival.deadline;
         let member = self.admission.open_store()?;
         let _slot = self.admission.appends().enter()?;
         let route = Route::new(self.router.forwarder(), &member, arrival);
         loop {
-            if let Some(response) =
-                route.forward(&request, Reason::OutcomeUnknown, &forward).await?
-            {
+            if let Some(response) = route.forward(&request, Reason::OutcomeUnknown).await? {
                 return Ok(response);
             }
             crate::admission::check_activated(&member)?;

@@ -5,7 +5,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use reckon_api::erased::{Erased, ErasedCall, erase_call};
+use reckon_api::calls::unary::{EncodedCall, UnaryRequest};
+use reckon_api::erased::{Erased, ErasedAnswer, ErasedCall, erase_call};
 use reckon_api::trace::TRACE_HEADER;
 use reckon_api::{Reason, v1};
 use reckon_base::environment::Dial;
@@ -70,7 +71,17 @@ impl<'a> Route<'a> {
 
     /// Forwards a request and returns the leader's answer. `None`: this node is the leader and must execute it.
     /// If the connection breaks, the status has the reason `lost`: the leader may have executed the request.
-    pub async fn forward<M, T, F>(
+    pub async fn forward<M: UnaryRequest>(
+        &self,
+        message: &M,
+        lost: Reason,
+    ) -> Result<Option<M::Answer>, Status> {
+        let call = |leader, request| send(message.encode_call(), leader, request);
+        Ok(self.forward_erased(lost, &call).await?.map(Erased::restore))
+    }
+
+    /// Like [`Self::forward`], but `call` sends the request.
+    pub async fn forward_by<M, T, F>(
         &self,
         message: &M,
         lost: Reason,
@@ -231,6 +242,15 @@ impl Forwarder {
         );
         Ok(Err(lost.status(message, values)))
     }
+}
+
+/// Not generic, so that only this crate compiles the call.
+pub(crate) fn send(
+    call: EncodedCall,
+    leader: Channel,
+    request: Request<()>,
+) -> ErasedAnswer<'static> {
+    call.send(leader, request)
 }
 
 fn unreachable_leader(leader: &Leader) -> Status {

@@ -3,22 +3,21 @@
 /// Creates a handler for each line `method(Request) -> Response => answer;`.
 ///
 /// The leader evaluates `answer`, in which the three names between the bars are the service, its
-/// [`Leading`](crate::leading::Leading) and the message. Other nodes forward the call with the client that `via` creates
-/// from a channel. With `since`, the calls exist from this feature level on, and their refusals are counted. The service
-/// needs the field `router`.
+/// [`Leading`](crate::leading::Leading) and the message. Other nodes forward the call. With `since`, the calls exist from
+/// this feature level on, and their refusals are counted. The service needs the field `router`.
 #[macro_export]
 macro_rules! leader_handlers {
     (
-        $service:ty, via $client:path, since $level:expr, |$this:ident, $leading:ident, $message:ident|;
+        $service:ty, since $level:expr, |$this:ident, $leading:ident, $message:ident|;
         $($handlers:tt)+
     ) => {
-        $crate::leader_handlers!(@all $service, $client, Some($level), $this, $leading, $message; $($handlers)+);
+        $crate::leader_handlers!(@all $service, Some($level), $this, $leading, $message; $($handlers)+);
     };
-    ($service:ty, via $client:path, |$this:ident, $leading:ident, $message:ident|; $($handlers:tt)+) => {
-        $crate::leader_handlers!(@all $service, $client, None, $this, $leading, $message; $($handlers)+);
+    ($service:ty, |$this:ident, $leading:ident, $message:ident|; $($handlers:tt)+) => {
+        $crate::leader_handlers!(@all $service, None, $this, $leading, $message; $($handlers)+);
     };
     (
-        @all $service:ty, $client:path, $level:expr, $this:ident, $leading:ident, $message:ident;
+        @all $service:ty, $level:expr, $this:ident, $leading:ident, $message:ident;
         $($method:ident($request:ident) -> $response:ident => $answer:expr;)+
     ) => {
         impl $service {$(
@@ -29,8 +28,7 @@ macro_rules! leader_handlers {
             ) -> Result<::reckon_api::v1::$response, ::tonic::Status> {
                 let $this = self;
                 let here = |$leading: $crate::leading::Leading, $message: ::reckon_api::v1::$request| async move { $answer };
-                let there = |leader, request| async move { $client(leader).$method(request).await };
-                self.router.finish($level, self.router.on_leader(request, here, there).await)
+                self.router.finish($level, self.router.on_leader(request, here).await)
             }
         )+}
     };

@@ -3,17 +3,18 @@
 use std::sync::Arc;
 
 use reckon_api::Reason;
-use reckon_api::erased::{Erased, ErasedAnswer, ErasedCall, erase_call};
+use reckon_api::calls::unary::UnaryRequest;
+use reckon_api::erased::{Erased, ErasedAnswer, ErasedCall};
 use reckon_engine::engine::FeatureLevel;
 use reckon_member::keys::KeyError;
 use reckon_raft::Member;
 use tokio::time::{Instant, timeout_at};
 use tonic::transport::Channel;
-use tonic::{Code, Request, Response, Status};
+use tonic::{Code, Request, Status};
 
 use crate::admission::{Admission, check_activated};
 use crate::decide::Arrival;
-use crate::forward::{Forwarder, Route, deadline_exceeded};
+use crate::forward::{self, Forwarder, Route, deadline_exceeded};
 use crate::refusals::OrStatus as _;
 use crate::{consistency, level};
 
@@ -58,19 +59,29 @@ impl Router {
         &self.forwarder
     }
 
-    /// Executes a call with `here` if this node is the leader, otherwise forwards it with `there`. Waits during an
-    /// election.
-    pub async fn on_leader<M, T, H, F>(
+    /// Executes a call with `here` if this node is the leader, otherwise forwards it. Waits during an election.
+    pub fn on_leader<M, H>(
         &self,
         request: Request<M>,
         here: impl Fn(Leading, M) -> H + Sync,
-        there: impl Fn(Channel, Request<M>) -> F + Sync,
-    ) -> Result<T, Status>
+    ) -> impl Future<Output = Result<M::Answer, Status>>
     where
-        M: Clone + Send + Sync,
-        T: Send + 'static,
-        H: Future<Output = Result<T, Status>> + Send,
-        F: Future<Output = Result<Response<T>, Status>> + Send,
+        M: UnaryRequest + Clone,
+        H: Future<Output = Result<M::Answer, Status>> + Send,
+    {
+        self.on_leader_with(request, here, |_forwarded| ())
+    }
+
+    /// Like [`Self::on_leader`]. `add_metadata` completes a forwarded request.
+    pub async fn on_leader_with<M, H>(
+        &self,
+        request: Request<M>,
+        here: impl Fn(Leading, M) -> H + Sync,
+        add_metadata: impl Fn(&mut Request<()>) + Sync,
+    ) -> Result<M::Answer, Status>
+    where
+        M: UnaryRequest + Clone,
+        H: Future<Output = Result<M::Answer, Status>> + Send,
     {
         let arrival = self.admission.arrival(&request);
         let message = &request.into_inner();
@@ -78,10 +89,11 @@ impl Router {
         let execute = move |leading| -> ErasedAnswer<'_> {
             Box::pin(async move { here(leading, message.clone()).await.map(Erased::new) })
         };
-        Ok(self
-            .execute_or_forward(arrival, &execute, &erase_call(message, &there))
-            .await?
-            .restore())
+        let forward = |leader, mut request| {
+            add_metadata(&mut request);
+            forward::send(message.encode_call(), leader, request)
+        };
+        Ok(self.execute_or_forward(arrival, &execute, &forward).await?.restore())
     }
 
     fn execute_or_forward<'a, 'call>(

@@ -13,6 +13,7 @@ mod connection_limit;
 pub mod consistency;
 pub mod deadline;
 pub mod decide;
+pub mod dispatch;
 pub mod encrypt;
 pub mod forward;
 pub mod guard;

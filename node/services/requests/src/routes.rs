@@ -11,15 +11,17 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use http::{Request, Response};
+use reckon_api::calls::server::HttpAnswer;
 use reckon_base::metrics::Metrics;
 use reckon_member::node::Node;
 use tonic::body::Body;
 use tonic::server::NamedService;
-use tonic::service::{AxumBody, Routes};
-use tower::{Service, ServiceExt as _};
+use tonic::service::Routes;
+use tower::Service;
 
 use crate::any_server::AnyServer;
 use crate::connection_limit::ConnectionLimit;
+use crate::dispatch::Dispatch;
 use crate::guard::Guard;
 use crate::leader_hint::LeaderHint;
 use crate::traced::Traced;
@@ -36,12 +38,11 @@ pub struct ClientRoutes {
     guard: Arc<Guard>,
     node: Node,
     metrics: Metrics,
-    routes: Routes,
+    servers: Vec<AnyServer>,
 }
 
 #[derive(Debug, Clone, Copy)]
 enum Class {
-    Unchecked,
     Control,
     Data,
 }
@@ -73,7 +74,7 @@ impl<S> GrpcServer for S where
 
 impl ClientRoutes {
     pub fn new(guard: Arc<Guard>, node: Node, metrics: Metrics) -> Self {
-        Self { guard, node, metrics, routes: Routes::default() }
+        Self { guard, node, metrics, servers: Vec::new() }
     }
 
     pub fn guard(&self) -> Arc<Guard> {
@@ -81,13 +82,13 @@ impl ClientRoutes {
     }
 
     /// Adds a service of the class `control`.
-    pub fn add_control(&mut self, server: impl GrpcServer) {
-        self.add(AnyServer::new(server), Class::Control);
+    pub fn add_control(&mut self, server: impl GrpcServer<Future = HttpAnswer>) {
+        self.add(AnyServer::generated(server), Class::Control);
     }
 
     /// Adds a service of the class `data`.
-    pub fn add_data(&mut self, server: impl GrpcServer) {
-        self.add(AnyServer::new(server), Class::Data);
+    pub fn add_data(&mut self, server: impl GrpcServer<Future = HttpAnswer>) {
+        self.add(AnyServer::generated(server), Class::Data);
     }
 
     /// Puts a server of another protocol behind the same checks as a service of the class `data`.
@@ -96,36 +97,25 @@ impl ClientRoutes {
     }
 
     /// Adds a server without any check. It must be [`Self::guarded`], or show nothing of the store.
-    pub fn add_unchecked(&mut self, server: impl GrpcServer) {
-        self.add(AnyServer::new(server), Class::Unchecked);
+    pub fn add_unchecked<S: GrpcServer>(&mut self, server: S) {
+        self.servers.push(AnyServer::new(S::NAME, server));
     }
 
-    pub fn finish(self) -> Routes {
-        self.routes
+    /// `others` answers all paths outside the added services.
+    pub fn finish(self, others: Routes) -> Dispatch {
+        Dispatch::new(self.servers, others)
     }
 
     fn add(&mut self, server: AnyServer, class: Class) {
         let name = server.name;
-        match class {
-            Class::Unchecked => self.route(name, server),
-            Class::Control => self.route(name, Traced(self.guard.authenticate(server))),
+        self.servers.push(match class {
+            Class::Control => AnyServer::new(name, Traced(self.guard.authenticate(server))),
             Class::Data => {
                 let server = LeaderHint { server, node: self.node.clone() };
                 let server = ConnectionLimit::new(server, &self.metrics);
-                self.route(name, Traced(self.guard.authenticate(server)));
+                AnyServer::new(name, Traced(self.guard.authenticate(server)))
             }
-        }
-    }
-
-    /// Like [`Routes::add_service`], which needs the name in the type.
-    fn route<S>(&mut self, name: &str, server: S)
-    where
-        S: Service<Request<Body>, Response = Response<Body>, Error = Infallible, Future: Send>,
-        S: Clone + Send + Sync + 'static,
-    {
-        let server = server.map_request(|request: Request<AxumBody>| request.map(Body::new));
-        let router = self.routes.axum_router_mut();
-        *router = std::mem::take(router).route_service(&format!("/{name}/{{*rest}}"), server);
+        });
     }
 }
 

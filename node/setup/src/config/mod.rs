@@ -613,7 +613,7 @@ pub enum LogFormat {
 #[serde(default, deny_unknown_fields)]
 pub struct LoggingConfig {
     /// The lowest level that is logged: `error`, `warn`, `info`, `debug` or `trace`. A level can be set per
-    /// module, as in `info,reckon_node::raft=debug`.
+    /// module, as in `info,reckon_node::raft=debug`. In a release build, `trace` shows the same as `debug`.
     pub level: String,
     /// `text`: plain text. `json`: one JSON object per line.
     pub format: LogFormat,

@@ -20,7 +20,7 @@ use crate::client::call::{breaks_connection, is_retried, is_starting, within};
 use crate::client::channel::NodeChannel;
 use crate::client::endpoints::Target;
 use crate::client::error::Error;
-use crate::client::{Client, MESSAGE_BYTES_MAX};
+use crate::client::{ANSWER_BYTES_MAX, Client};
 use crate::connect::limits::transfer_time;
 use crate::v1::append_batch_response::Outcome;
 use crate::{Reason, v1};
@@ -301,7 +301,7 @@ async fn append_batch(
     channel: NodeChannel,
     requests: ReceiverStream<EncodedRequest>,
 ) -> Result<Response<Streaming<v1::AppendBatchResponse>>, Status> {
-    let mut grpc = Grpc::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
+    let mut grpc = Grpc::new(channel).max_decoding_message_size(ANSWER_BYTES_MAX);
     grpc.ready().await.map_err(|error| Status::unavailable(error.to_string()))?;
     let path = PathAndQuery::from_static("/reckon.v1.Streams/AppendBatch");
     grpc.streaming(Request::new(requests), path, WireCodec::default()).await

@@ -2,6 +2,7 @@
 //!
 //! The library `jsonschema` has no budget, and its accesses to the data cannot fail. So each access charges the meter
 //! of its thread, and an exhausted meter unwinds to [`Budget::spend`]. This runs no panic hook.
+//! A build that cannot unwind, such as that of `cargo tour`, has no budget.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -80,7 +81,7 @@ impl Budget {
         METER.with(|meter| {
             meter.steps.set(self.steps);
             meter.charges.set(self.charges);
-            meter.until.set(Some(self.until));
+            meter.until.set(cfg!(panic = "unwind").then_some(self.until));
             meter.stack_start.set(stack_address());
             meter.prices.set(prices);
             let result = catch_unwind(AssertUnwindSafe(work));

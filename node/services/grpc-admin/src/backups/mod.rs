@@ -42,9 +42,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
-use tonic::transport::Channel;
 use tonic::{Request, Status};
-use v1::cluster_client::ClusterClient;
 
 /// The backup service of one node.
 #[derive(Debug, Clone)]
@@ -150,10 +148,7 @@ impl BackupsService {
         let arrival = Arrival { forwarded: false, deadline, trace: None };
         let route = Route::without_retries(&self.forwarder, member, arrival);
         let request = v1::CheckpointRequest { wait: false };
-        let call = |leader: Channel, request: Request<v1::CheckpointRequest>| async move {
-            ClusterClient::new(leader).checkpoint(request).await
-        };
-        let seal = if let Some(response) = route.forward(&request, Reason::NotReady, &call).await? {
+        let seal = if let Some(response) = route.forward(&request, Reason::NotReady).await? {
             response.seal
         } else {
             let command = Command::Seal.encode();

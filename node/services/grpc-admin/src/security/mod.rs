@@ -22,7 +22,6 @@ use reckon_security::revocation::{Change, Revocation, Target};
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::Instant;
 use tonic::{Request, Status};
-use v1::security_client::SecurityClient;
 
 /// The security service of one node.
 #[derive(Debug, Clone)]
@@ -214,13 +213,10 @@ impl SecurityService {
         let (author, deadline) = (Author::of(&request)?, self.admission.deadline(&request));
         let target = messages::target(request.get_ref().target.clone());
         self.admission.count_refusal(target.and_then(|target| author.check_can_undo(&target)))?;
-        let answer = self.router.on_leader(
+        let answer = self.router.on_leader_with(
             request,
             |leading, request| self.revoke_here(leading, request, &author),
-            |leader, mut request: Request<v1::RevokeRequest>| {
-                author.add_to(&mut request);
-                async move { SecurityClient::new(leader).revoke(request).await }
-            },
+            |forwarded| author.add_to(forwarded),
         );
         let answer = answer.await;
         self.finish_change(answer, deadline).await
@@ -253,13 +249,10 @@ impl SecurityService {
         request: Request<v1::UndoRevocationRequest>,
     ) -> Result<v1::UndoRevocationResponse, Status> {
         let (author, deadline) = (Author::of(&request)?, self.admission.deadline(&request));
-        let answer = self.router.on_leader(
+        let answer = self.router.on_leader_with(
             request,
             |leading, request| self.undo_here(leading, request, &author),
-            |leader, mut request: Request<v1::UndoRevocationRequest>| {
-                author.add_to(&mut request);
-                async move { SecurityClient::new(leader).undo_revocation(request).await }
-            },
+            |forwarded| author.add_to(forwarded),
         );
         let answer = answer.await;
         self.finish_change(answer, deadline).await

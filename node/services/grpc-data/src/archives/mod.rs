@@ -25,7 +25,6 @@ use reckon_retention::archive::Archiver;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tonic::{Request, Status};
-use v1::archives_client::ArchivesClient;
 
 use crate::transfer::Importer;
 
@@ -130,11 +129,8 @@ impl ArchivesService {
         request: Request<v1::DeleteArchivesRequest>,
     ) -> Result<v1::DeleteArchivesResponse, Status> {
         admit_call(&self.admission, self.admission.deadline(&request)).await?;
-        let answer = self.router.on_leader(
-            request,
-            |leading, request| self.delete_page(leading, request),
-            |leader, request| async move { ArchivesClient::new(leader).delete(request).await },
-        );
+        let answer =
+            self.router.on_leader(request, |leading, request| self.delete_page(leading, request));
         self.admission.count_refusal(answer.await)
     }
 
@@ -143,11 +139,8 @@ impl ArchivesService {
         request: Request<v1::RestoreArchiveRequest>,
     ) -> Result<v1::RestoreArchiveResponse, Status> {
         admit_call(&self.admission, self.admission.deadline(&request)).await?;
-        let answer = self.router.on_leader(
-            request,
-            |leading, request| self.restore_page(leading, request),
-            |leader, request| async move { ArchivesClient::new(leader).restore(request).await },
-        );
+        let answer =
+            self.router.on_leader(request, |leading, request| self.restore_page(leading, request));
         self.admission.count_refusal(answer.await)
     }
 }

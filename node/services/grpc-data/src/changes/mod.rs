@@ -12,7 +12,6 @@ mod report;
 use std::sync::Arc;
 
 use reckon_api::v1;
-use reckon_api::v1::changes_client::ChangesClient;
 use reckon_delivery::erasures;
 use reckon_engine::engine::FeatureLevel;
 use reckon_raft::Member;
@@ -37,7 +36,7 @@ pub struct ChangesService {
 serve!(Changes for ChangesService, data);
 
 leader_handlers! {
-    ChangesService, via ChangesClient::new, since FeatureLevel::HOLDS, |this, leading, request|;
+    ChangesService, since FeatureLevel::HOLDS, |this, leading, request|;
     report(ReportReaderRequest) -> ReportReaderResponse => this.report_here(leading, request).await;
 }
 

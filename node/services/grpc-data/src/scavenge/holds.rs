@@ -17,7 +17,7 @@ use tonic::Status;
 use super::ScavengeService;
 
 leader_handlers! {
-    ScavengeService, via super::client, since FeatureLevel::HOLDS, |this, leading, request|;
+    ScavengeService, since FeatureLevel::HOLDS, |this, leading, request|;
     list_holders(ListHoldersRequest) -> ListHoldersResponse
         => Ok(v1::ListHoldersResponse { holders: this.find_holders(leading, request.stream_id, false).await? });
     release(ReleaseRequest) -> ReleaseResponse

@@ -27,9 +27,7 @@ use reckon_retention::scavenge::needs::Needs;
 use reckon_retention::scavenge::release::Releaser;
 use reckon_retention::scavenge::{Page, Scavenger};
 use tokio::time::Instant;
-use tonic::transport::Channel;
 use tonic::{Request, Status};
-use v1::scavenge_client::ScavengeClient;
 
 use crate::archives;
 
@@ -148,11 +146,6 @@ impl ScavengeService {
     }
 }
 
-/// Creates a client of this service on the leader.
-fn client(channel: Channel) -> ScavengeClient<Channel> {
-    ScavengeClient::new(channel).max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
-}
-
 impl ScavengeService {
     async fn run(
         &self,
@@ -162,11 +155,8 @@ impl ScavengeService {
         if request.get_ref().archive {
             self.check_archiving(self.admission.deadline(&request)).await?;
         }
-        let answer = self.router.on_leader(
-            request,
-            |leading, request| self.run_here(leading, request),
-            |leader, request| async move { client(leader).run(request).await },
-        );
+        let answer =
+            self.router.on_leader(request, |leading, request| self.run_here(leading, request));
         let answer = answer
             .await
             .map_err(|status| self.router.of_older_leader(status, FeatureLevel::SCAVENGES));
@@ -182,11 +172,9 @@ impl ScavengeService {
         if retention.is_some_and(|it| it.rules.iter().any(|rule| rule.archive)) {
             self.check_archiving(self.admission.deadline(&request)).await?;
         }
-        let answer = self.router.on_leader(
-            request,
-            |leading, request| self.set_retention_here(leading, request),
-            |leader, request| async move { client(leader).set_retention(request).await },
-        );
+        let answer = self
+            .router
+            .on_leader(request, |leading, request| self.set_retention_here(leading, request));
         answer.await.map_err(|status| self.router.of_older_leader(status, FeatureLevel::SCAVENGES))
     }
 
@@ -194,11 +182,8 @@ impl ScavengeService {
         &self,
         request: Request<v1::GetRetentionRequest>,
     ) -> Result<v1::GetRetentionResponse, Status> {
-        let answer = self.router.on_leader(
-            request,
-            |leading, _request| self.get_retention_here(leading),
-            |leader, request| async move { client(leader).get_retention(request).await },
-        );
+        let answer =
+            self.router.on_leader(request, |leading, _request| self.get_retention_here(leading));
         answer.await.map_err(|status| self.router.of_older_leader(status, FeatureLevel::SCAVENGES))
     }
 }

@@ -20,7 +20,6 @@ use reckon_requests::wire::schema as wire;
 use reckon_requests::{leader_handlers, level, serve};
 use tokio::time::{Instant, timeout_at};
 use tonic::{Request, Status};
-use v1::schemas_client::SchemasClient;
 
 /// The schema service of one node.
 #[derive(Debug, Clone)]
@@ -33,7 +32,7 @@ pub struct SchemasService {
 serve!(Schemas for SchemasService, data);
 
 leader_handlers! {
-    SchemasService, via SchemasClient::new, since FeatureLevel::DATA, |this, leading, request|;
+    SchemasService, since FeatureLevel::DATA, |this, leading, request|;
     register(RegisterSchemaRequest) -> RegisterSchemaResponse => this.register_here(leading, request).await;
     unregister(UnregisterSchemaRequest) -> UnregisterSchemaResponse => this.unregister_here(leading, request).await;
     set_enforcement(SetEnforcementRequest) -> SetEnforcementResponse

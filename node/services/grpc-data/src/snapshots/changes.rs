@@ -12,8 +12,8 @@ use tokio::sync::{MutexGuard, RwLockReadGuard};
 use tokio::time::Instant;
 use tonic::Status;
 
+use super::SnapshotsService;
 use super::last_state::Change;
-use super::{SnapshotsService, client};
 
 impl SnapshotsService {
     pub(super) async fn save_snapshot(
@@ -44,11 +44,6 @@ impl SnapshotsService {
             Decision { request, command, effect: Effect::UsesSpace },
             is_blank.then_some(&check),
             arrival,
-            |leader, request| async move {
-                let answer = client(leader).save(request).await;
-                answer
-                    .map_err(|status| self.router.of_older_leader(status, FeatureLevel::SNAPSHOTS))
-            },
             |_request, outcome| match outcome {
                 Outcome::SnapshotSaved(saved) => Some(v1::SaveSnapshotResponse {
                     saved_at_us: saved.saved_at_us,
@@ -58,7 +53,7 @@ impl SnapshotsService {
                 _ => None,
             },
         );
-        let answer = answer.await?;
+        let answer = answer.await.map_err(|status| self.of_older_leader(status))?;
         // The node that the client called counts the snapshot, not the leader too.
         if !arrival.forwarded {
             self.admission.metrics().snapshots().count_saved(data_bytes);
@@ -124,11 +119,6 @@ impl SnapshotsService {
             Decision { request, command, effect: Effect::FreesSpace },
             change.is_some().then_some(&check),
             arrival,
-            |leader, request| async move {
-                let answer = client(leader).delete(request).await;
-                answer
-                    .map_err(|status| self.router.of_older_leader(status, FeatureLevel::SNAPSHOTS))
-            },
             |_request, outcome| match outcome {
                 Outcome::SnapshotsDeleted { snapshots } => {
                     Some(v1::DeleteSnapshotsResponse { deleted: snapshots })
@@ -136,6 +126,10 @@ impl SnapshotsService {
                 _ => None,
             },
         );
-        answer.await
+        answer.await.map_err(|status| self.of_older_leader(status))
+    }
+
+    fn of_older_leader(&self, status: Status) -> Status {
+        self.router.of_older_leader(status, FeatureLevel::SNAPSHOTS)
     }
 }

@@ -17,9 +17,7 @@ use reckon_requests::leading::Router;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::serve;
 use tokio::sync::Mutex;
-use tonic::transport::Channel;
 use tonic::{Request, Status};
-use v1::snapshots_client::SnapshotsClient;
 
 /// The snapshots service of one node.
 #[derive(Debug, Clone)]
@@ -42,13 +40,6 @@ impl SnapshotsService {
             deletions: Arc::default(),
         }
     }
-}
-
-/// Creates a client of this service on the leader.
-fn client(channel: Channel) -> SnapshotsClient<Channel> {
-    SnapshotsClient::new(channel)
-        .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
 }
 
 impl SnapshotsService {

@@ -99,7 +99,6 @@ impl StreamsService {
             .execute(
                 Decision { request, command, effect: Effect::UsesSpace },
                 arrival,
-                |leader, request| async move { super::client(leader).append(request).await },
                 |request, outcome| match outcome {
                     Outcome::Appended(appended) => Some(wire::append_response(request, &appended)),
                     _ => None,

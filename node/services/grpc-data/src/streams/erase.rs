@@ -14,12 +14,11 @@ use reckon_requests::{leader_handlers, wire};
 use reckon_retention::uncovered::{Search, Wanted};
 use tokio::time::Instant;
 use tonic::Status;
-use v1::streams_client::StreamsClient;
 
 use super::StreamsService;
 
 leader_handlers! {
-    StreamsService, via StreamsClient::new, since FeatureLevel::DATA, |this, leading, request|;
+    StreamsService, since FeatureLevel::DATA, |this, leading, request|;
     erase(EraseRequest) -> EraseResponse => erase_here(this, leading, request).await;
 }
 

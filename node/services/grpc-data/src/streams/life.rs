@@ -22,7 +22,6 @@ impl StreamsService {
         let answer = self.executor.execute(
             Decision { request, command, effect: Effect::FreesSpace },
             arrival,
-            |leader, request| async move { super::client(leader).delete(request).await },
             |_request, outcome| match outcome {
                 Outcome::Deleted(removed) => Some(v1::DeleteResponse {
                     archives: 0,
@@ -47,7 +46,6 @@ impl StreamsService {
         let answer = self.executor.execute(
             Decision { request, command, effect: Effect::FreesSpace },
             arrival,
-            |leader, request| async move { super::client(leader).tombstone(request).await },
             |_request, outcome| match outcome {
                 Outcome::Tombstoned(removed) => Some(v1::TombstoneResponse {
                     last_version: last_version(removed),
@@ -69,7 +67,6 @@ impl StreamsService {
         let answer = self.executor.execute(
             Decision { request, command, effect: Effect::FreesSpace },
             arrival,
-            |leader, request| async move { super::client(leader).truncate(request).await },
             |_request, outcome| match outcome {
                 Outcome::Truncated(removed) => Some(v1::TruncateResponse {
                     first_version: removed.first_version,

@@ -135,7 +135,7 @@ impl StreamsService {
             answers.into_inner().map_ok(result_of).try_collect().await.map(Response::new)
         };
         let route = Route::new(self.router.forwarder(), member, arrival);
-        let mut results = match route.forward(&requests, Reason::OutcomeUnknown, &call).await {
+        let mut results = match route.forward_by(&requests, Reason::OutcomeUnknown, &call).await {
             Ok(answered) => answered?,
             Err(refused) => vec![Err(refused); requests.len()],
         };

@@ -47,7 +47,7 @@ pub struct SubscriptionsService {
 serve!(Subscriptions for SubscriptionsService, data);
 
 leader_handlers! {
-    SubscriptionsService, via on_leader::client, |this, leading, request|;
+    SubscriptionsService, |this, leading, request|;
     create(CreateSubscriptionRequest) -> CreateSubscriptionResponse => this.create_here(leading, request).await;
     update(UpdateSubscriptionRequest) -> UpdateSubscriptionResponse => this.update_here(leading, request).await;
     get(GetSubscriptionRequest) -> GetSubscriptionResponse => this.get_here(leading, request).await;

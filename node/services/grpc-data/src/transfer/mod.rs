@@ -13,7 +13,6 @@ use reckon_requests::leading::{Leading, Router};
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::{leader_handlers, serve};
 use tonic::Status;
-use v1::transfer_client::TransferClient;
 
 /// The transfer service of one node.
 #[derive(Debug, Clone)]
@@ -25,7 +24,7 @@ pub struct TransferService {
 serve!(Transfer for TransferService, data);
 
 leader_handlers! {
-    TransferService, via TransferClient::new, since FeatureLevel::DATA, |this, leading, request|;
+    TransferService, since FeatureLevel::DATA, |this, leading, request|;
     import(ImportRequest) -> ImportResponse => this.import_here(leading, request).await;
 }
 

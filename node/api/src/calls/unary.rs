@@ -1,0 +1,122 @@
+//! Sends a unary call whose request is already encoded. One path serves all methods, and a retry copies no message.
+
+use std::future::poll_fn;
+
+use bytes::{BufMut as _, Bytes};
+use http::header::{CONTENT_TYPE, TE};
+use http::{HeaderValue, Method, Uri, Version};
+use http_body_util::{BodyExt as _, Full};
+use tonic::body::Body;
+use tonic::codec::Codec as _;
+use tonic::metadata::GRPC_CONTENT_TYPE;
+use tonic::transport::Error;
+use tonic::{Code, Request, Status, Streaming};
+use tower::Service;
+
+use super::client::not_ready;
+use super::codec::{Decode, Messages, Outgoing, WireCodec};
+use crate::connect::limits::ANSWER_BYTES_MAX;
+use crate::erased::{Erased, ErasedAnswer};
+
+/// gRPC puts a flag for compression and a length before each message.
+const PREFIX_BYTES: usize = 5;
+
+/// The request of a method with one request and one answer. `node/codegen` implements it.
+pub trait UnaryRequest: Send + Sync {
+    type Answer: Decode;
+
+    fn encode_call(&self) -> EncodedCall;
+}
+
+/// A call of any unary method. Clones share the request.
+#[derive(Debug, Clone)]
+pub struct EncodedCall {
+    path: &'static str,
+    /// The request with its prefix.
+    body: Bytes,
+    decode: fn(Bytes) -> Result<Erased, Status>,
+}
+
+impl EncodedCall {
+    /// `path` is that of the method, such as `/reckon.v1.Streams/Append`.
+    pub(crate) fn new<A: Decode>(path: &'static str, request: &impl prost::Message) -> Self {
+        let mut body = start_body(request.encoded_len());
+        request.encode_raw(&mut body);
+        Self { path, body: body.into(), decode: |bytes| A::read(bytes).map(Erased::new) }
+    }
+
+    /// The size of the encoded request.
+    pub const fn request_bytes(&self) -> usize {
+        self.body.len() - PREFIX_BYTES
+    }
+
+    /// Sends the call once, with the metadata of `request`. The result holds the [`UnaryRequest::Answer`].
+    pub fn send<C>(self, mut channel: C, request: Request<()>) -> ErasedAnswer<'static>
+    where
+        C: Service<http::Request<Body>, Response = http::Response<Body>, Error = Error>,
+        C: Service<http::Request<Body>, Future: Send> + Send + 'static,
+    {
+        Box::pin(async move {
+            poll_fn(|context| channel.poll_ready(context)).await.map_err(not_ready)?;
+            let decode = self.decode;
+            let response = channel.call(self.into_http(request)).await;
+            let response = response.map_err(|error| Status::from_error(error.into()))?;
+            decode(read_answer(response).await?)
+        })
+    }
+
+    fn into_http(self, request: Request<()>) -> http::Request<Body> {
+        // Unlike tonic's body, this one ends with its data, which saves a frame. `map_frame` hides its length from
+        // hyper, which would add the header `content-length`.
+        let body = Full::new(self.body).map_frame(|frame| frame);
+        let mut http = http::Request::new(Body::new(body));
+        *http.method_mut() = Method::POST;
+        *http.version_mut() = Version::HTTP_2;
+        *http.uri_mut() = Uri::from_static(self.path);
+        let (metadata, _extensions, ()) = request.into_parts();
+        let headers = http.headers_mut();
+        *headers = metadata.into_headers();
+        headers.insert(TE, HeaderValue::from_static("trailers"));
+        headers.insert(CONTENT_TYPE, GRPC_CONTENT_TYPE);
+        http
+    }
+}
+
+fn start_body(request_bytes: usize) -> Vec<u8> {
+    let mut body = Vec::with_capacity(PREFIX_BYTES + request_bytes);
+    body.put_u8(0);
+    // A node refuses a much smaller length, and reads no further.
+    body.put_u32(u32::try_from(request_bytes).unwrap_or(u32::MAX));
+    body
+}
+
+/// Returns the message, or the status in the headers or in the trailers.
+async fn read_answer(response: http::Response<Body>) -> Result<Bytes, Status> {
+    let missing = || Status::internal("Missing response message.");
+    match Status::from_header_map(response.headers()) {
+        Some(status) if status.code() == Code::Ok => return Err(missing()),
+        Some(status) => return Err(status),
+        None => {}
+    }
+    let decoder = WireCodec::<Outgoing, Bytes>::new(Messages::One, Messages::One).decoder();
+    let status = response.status();
+    let body = response.into_body();
+    let mut messages = Streaming::new_response(decoder, body, status, None, Some(ANSWER_BYTES_MAX));
+    let message = messages.message().await?.ok_or_else(missing)?;
+    messages.trailers().await?;
+    Ok(message)
+}
+
+/// Implements [`UnaryRequest`] for each line `"path" Request => Answer,`.
+macro_rules! unary_requests {
+    ($($path:literal $request:ty => $answer:ty,)+) => {$(
+        impl $crate::calls::unary::UnaryRequest for $request {
+            type Answer = $answer;
+
+            fn encode_call(&self) -> $crate::calls::unary::EncodedCall {
+                $crate::calls::unary::EncodedCall::new::<$answer>($path, self)
+            }
+        }
+    )+};
+}
+pub(crate) use unary_requests;
