@@ -89,7 +89,7 @@ fn run() -> anyhow::Result<()> {
     }
     if cfg!(panic = "abort") && !is_dev {
         tracing::warn!(
-            "this build cannot unwind: a panic ends the node, and no limit ends a validation"
+            "this build cannot unwind: a panic ends the node, and no limit interrupts a validation"
         );
     }
     allocator::start_background_threads();

@@ -129,7 +129,8 @@ impl Config {
     /// Starts logging to standard error.
     pub fn start_logging(&self) -> Result<(), tracing_subscriber::util::TryInitError> {
         use tracing_subscriber::util::SubscriberInitExt as _;
-        let filter = tracing_subscriber::EnvFilter::new(&self.log);
+        let filter =
+            tracing_subscriber::EnvFilter::new(reckon_api::log_levels::limit_to_build(&self.log));
         let builder = tracing_subscriber::fmt()
             .with_env_filter(filter)
             .with_ansi(std::io::stderr().is_terminal())

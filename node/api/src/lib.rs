@@ -14,6 +14,8 @@ mod event_id;
 mod failure;
 mod json;
 mod listen;
+#[doc(hidden)]
+pub mod log_levels;
 pub mod proxy;
 mod reason;
 mod schedule;

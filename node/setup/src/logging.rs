@@ -2,9 +2,9 @@
 
 use std::io::{self, IsTerminal as _};
 
+use reckon_api::log_levels;
 use reckon_security::secrets::Hiding;
 use reckon_telemetry::{LogExport, log_level};
-use tracing::level_filters::STATIC_MAX_LEVEL;
 use tracing_subscriber::filter::{LevelFilter, ParseError};
 use tracing_subscriber::layer::SubscriberExt as _;
 use tracing_subscriber::util::SubscriberInitExt as _;
@@ -85,23 +85,10 @@ pub(crate) fn filter(level: &str) -> Result<EnvFilter, LoggingError> {
         }
     }
     let invalid = |source| LoggingError::Level { level: level.to_owned(), source: Some(source) };
-    let level = &limit_levels(level, STATIC_MAX_LEVEL);
+    let level = &log_levels::limit_to_build(level);
     // The setting is checked alone first, so that an error refers only to what the user wrote.
     EnvFilter::try_new(level).map_err(invalid)?;
     EnvFilter::try_new(format!("{QUIET},{}{level}", for_all_crates(level))).map_err(invalid)
-}
-
-/// Lowers each level to the highest one of this build. Otherwise the filter would print a warning that is no log line.
-fn limit_levels(directives: &str, highest: LevelFilter) -> String {
-    let limited = directives.split(',').map(|directive| {
-        let start = directive.rfind('=').map_or(0, |sign| sign + 1);
-        let (target, level) = directive.split_at(start);
-        match level.parse::<LevelFilter>() {
-            Ok(level) if level > highest => format!("{target}{highest}"),
-            _ => directive.to_owned(),
-        }
-    });
-    limited.collect::<Vec<_>>().join(",")
 }
 
 /// Repeats the directives for [`NODE`] and its modules for the crates that contain these. Each ends with a comma.
@@ -145,12 +132,6 @@ mod tests {
             assert!(!tracing::enabled!(target: "reckon_member::node", Level::INFO));
             assert!(!tracing::enabled!(target: "tonic", Level::WARN));
         });
-    }
-
-    #[test]
-    fn levels_above_the_build_are_lowered() {
-        let limited = limit_levels("TRACE,h2=trace,tonic=info,a[b{c=trace}]=5", LevelFilter::DEBUG);
-        assert_eq!(limited, "debug,h2=debug,tonic=info,a[b{c=trace}]=debug");
     }
 
     #[test]

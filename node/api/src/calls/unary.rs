@@ -120,3 +120,69 @@ macro_rules! unary_requests {
     )+};
 }
 pub(crate) use unary_requests;
+
+#[cfg(test)]
+mod tests {
+    use std::future::ready;
+
+    use http::{HeaderMap, StatusCode};
+    use tonic::codegen::Body as _;
+
+    use super::*;
+    use crate::v1;
+
+    const REQUEST: v1::CheckpointRequest = v1::CheckpointRequest { wait: true };
+    /// A `CheckpointResponse` with the seal 7.
+    const ANSWER: &[u8] = &[0, 0, 0, 0, 2, 8, 7];
+
+    fn response(data: &'static [u8], status: &Status) -> http::Response<Body> {
+        let mut trailers = HeaderMap::new();
+        status.add_header(&mut trailers).unwrap();
+        let body = Full::new(Bytes::from_static(data)).with_trailers(ready(Some(Ok(trailers))));
+        http::Response::new(Body::new(body))
+    }
+
+    async fn receive(response: http::Response<Body>) -> Result<v1::CheckpointResponse, Status> {
+        let mut response = Some(response);
+        let channel = tower::service_fn(move |_| ready(Ok(response.take().unwrap())));
+        Ok(REQUEST.encode_call().send(channel, Request::new(())).await?.restore())
+    }
+
+    #[tokio::test]
+    async fn request_is_one_frame_without_a_length() {
+        let mut request = Request::new(());
+        request.metadata_mut().insert("note", "kept".parse().unwrap());
+        let (head, mut body) = REQUEST.encode_call().into_http(request).into_parts();
+        assert_eq!(head.method, Method::POST);
+        assert_eq!(head.uri, "/reckon.v1.Cluster/Checkpoint");
+        assert_eq!(head.headers["note"], "kept");
+        assert_eq!(head.headers["te"], "trailers");
+        assert_eq!(head.headers["content-type"], "application/grpc");
+        assert_eq!(body.size_hint().exact(), None);
+        let data = body.frame().await.unwrap().unwrap().into_data().unwrap();
+        assert_eq!(data, [0, 0, 0, 0, 2, 8, 1].as_slice());
+        assert!(body.is_end_stream());
+    }
+
+    #[tokio::test]
+    async fn answer_is_decoded() {
+        assert_eq!(receive(response(ANSWER, &Status::ok(""))).await.unwrap().seal, 7);
+    }
+
+    #[tokio::test]
+    async fn each_form_of_failure_keeps_its_code() {
+        let of_proxy = http::Response::builder().status(StatusCode::SERVICE_UNAVAILABLE);
+        for (form, response, code) in [
+            ("only headers", Status::aborted("").into_http(), Code::Aborted),
+            ("only trailers", response(&[], &Status::aborted("")), Code::Aborted),
+            ("after the answer", response(ANSWER, &Status::aborted("")), Code::Aborted),
+            ("success in the headers", Status::ok("").into_http(), Code::Internal),
+            ("success without an answer", response(&[], &Status::ok("")), Code::Internal),
+            ("undecodable", response(&[0, 0, 0, 0, 1, 8], &Status::ok("")), Code::Internal),
+            ("too large", response(&[0, 1, 0, 0, 1], &Status::ok("")), Code::OutOfRange),
+            ("status of HTTP", of_proxy.body(Body::empty()).unwrap(), Code::Unavailable),
+        ] {
+            assert_eq!(receive(response).await.unwrap_err().code(), code, "{form}");
+        }
+    }
+}

@@ -43,7 +43,7 @@ serve!(Cluster for ClusterService, control);
 
 /// Executes a request if this node is the leader, otherwise forwards it to the leader.
 macro_rules! decide {
-    ($self:ident, $request:ident, $method:ident, |$member:ident, $message:ident| $here:expr) => {{
+    ($self:ident, $request:ident, |$member:ident, $message:ident| $here:expr) => {{
         let $member = $self.member()?;
         let arrival = Arrival::of($request.metadata(), MEMBERSHIP_TIMEOUT);
         let route = Route::without_retries(&$self.forwarder, &$member, arrival);
@@ -110,7 +110,7 @@ impl ClusterService {
     ) -> Result<v1::ActivateResponse, Status> {
         let member = self.member()?;
         check_cluster(&member, &request.get_ref().cluster_id)?;
-        decide!(self, request, activate, |member, _message| async {
+        decide!(self, request, |member, _message| async {
             formation::begin_serving(&self.node, &member).await.or_status()?;
             Ok(v1::ActivateResponse {})
         })
@@ -135,7 +135,7 @@ impl ClusterService {
     ) -> Result<v1::AllocateNodeIdResponse, Status> {
         let member = self.member()?;
         check_cluster(&member, &request.get_ref().cluster_id)?;
-        decide!(self, request, allocate_node_id, |member, message| async {
+        decide!(self, request, |member, message| async {
             let command = Command::AllocateNodeId { volume_id: message.volume_id };
             match outcome_or_status(member.proposer().propose_regardless(command.encode()).await)? {
                 Outcome::NodeIdAllocated(node_id) => {
@@ -209,7 +209,7 @@ impl ClusterService {
         &self,
         request: Request<v1::MembersRequest>,
     ) -> Result<v1::MembersResponse, Status> {
-        decide!(self, request, members, |member, _message| async {
+        decide!(self, request, |member, _message| async {
             // The leader must first confirm its leadership, because a former leader could return an old membership.
             let confirmed = member.reads().next_as_leader().await;
             confirmed.map_err(reckon_requests::consistency::read_index_status)?;
@@ -227,7 +227,7 @@ impl ClusterService {
         &self,
         request: Request<v1::AddLearnerRequest>,
     ) -> Result<v1::MembershipResponse, Status> {
-        decide!(self, request, add_learner, |member, message| async {
+        decide!(self, request, |member, message| async {
             require("node_id", message.node_id != 0)?;
             require("peer_address", !message.peer_address.is_empty())?;
             require("volume_id", !message.volume_id.is_empty())?;
@@ -251,7 +251,7 @@ impl ClusterService {
         &self,
         request: Request<v1::PromoteRequest>,
     ) -> Result<v1::MembershipResponse, Status> {
-        decide!(self, request, promote, |member, message| async {
+        decide!(self, request, |member, message| async {
             let seen = membership_log_id(message.seen).map(wire::log_id_from_wire);
             let checked = self.fitness(&member).check_promotion(message.node_id);
             Box::pin(checked).await.map_err(membership_refused)?;
@@ -263,7 +263,7 @@ impl ClusterService {
         &self,
         request: Request<v1::RemoveRequest>,
     ) -> Result<v1::MembershipResponse, Status> {
-        decide!(self, request, remove, |member, message| async {
+        decide!(self, request, |member, message| async {
             let seen = membership_log_id(message.seen).map(wire::log_id_from_wire);
             let checked = self.fitness(&member).check_removal(message.node_id);
             Box::pin(checked).await.map_err(membership_refused)?;
@@ -275,7 +275,7 @@ impl ClusterService {
         &self,
         request: Request<v1::TransferLeaderRequest>,
     ) -> Result<v1::TransferLeaderResponse, Status> {
-        decide!(self, request, transfer_leader, |member, message| async {
+        decide!(self, request, |member, message| async {
             let chosen = self.fitness(&member).choose_leader(message.to_node_id);
             let chosen = Box::pin(chosen).await.map_err(membership_refused)?;
             let (leader_id, term) = member
@@ -381,7 +381,7 @@ impl ClusterService {
         &self,
         request: Request<v1::RaiseFeatureLevelRequest>,
     ) -> Result<v1::RaiseFeatureLevelResponse, Status> {
-        decide!(self, request, raise_feature_level, |member, _message| async {
+        decide!(self, request, |member, _message| async {
             let level = member.levels().raise().await.map_err(level_refused)?;
             Ok(v1::RaiseFeatureLevelResponse { feature_level: level.number() })
         })
@@ -391,7 +391,7 @@ impl ClusterService {
         &self,
         request: Request<v1::CheckpointRequest>,
     ) -> Result<v1::CheckpointResponse, Status> {
-        decide!(self, request, checkpoint, |member, message| async {
+        decide!(self, request, |member, message| async {
             let command = Command::Seal.encode();
             let outcome = outcome_or_status(member.proposer().propose_regardless(command).await)?;
             let Outcome::Sealed { seal, position } = outcome else {

@@ -327,10 +327,10 @@ fn differs(observed: &Observed, claim: &ClaimView) -> bool {
         && claim.pending.as_ref().is_some_and(
             |it| matches!(&it.class, ClaimClass::Missing(name) if name == accepted_class(observed)),
         );
-    let is_too_large = shrinks(observed) && claim.requested_bytes > wanted_bytes;
+    let is_too_large = claim.requested_bytes > wanted_bytes && shrinks(observed);
     let cannot_grow = claim.requested_bytes < wanted_bytes && claim.expandable == Some(false);
     awaits_removed_class
-        || (is_requested(observed) && (has_other_class || is_too_large || cannot_grow))
+        || ((has_other_class || is_too_large || cannot_grow) && is_requested(observed))
 }
 
 /// A claim of a voter or a read replica that has still to move.

@@ -2,7 +2,7 @@
 //!
 //! The library `jsonschema` has no budget, and its accesses to the data cannot fail. So each access charges the meter
 //! of its thread, and an exhausted meter unwinds to [`Budget::spend`]. This runs no panic hook.
-//! A build that cannot unwind, such as that of `cargo tour`, has no budget.
+//! A build that cannot unwind, such as that of `cargo tour`, finishes the work before it reports the limit.
 
 use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -53,6 +53,8 @@ struct Meter {
     until: Cell<Option<Instant>>,
     stack_start: Cell<usize>,
     prices: Cell<Prices>,
+    /// The limit that the work has passed, in a build that cannot unwind.
+    passed: Cell<Option<Exhausted>>,
 }
 
 thread_local! {
@@ -63,6 +65,7 @@ thread_local! {
             until: Cell::new(None),
             stack_start: Cell::new(0),
             prices: Cell::new(Prices { value: 0, string: 0, name: 0, error: 0 }),
+            passed: Cell::new(None),
         }
     };
 }
@@ -81,11 +84,12 @@ impl Budget {
         METER.with(|meter| {
             meter.steps.set(self.steps);
             meter.charges.set(self.charges);
-            meter.until.set(cfg!(panic = "unwind").then_some(self.until));
+            meter.until.set(Some(self.until));
             meter.stack_start.set(stack_address());
             meter.prices.set(prices);
             let result = catch_unwind(AssertUnwindSafe(work));
             meter.until.set(None);
+            let result = meter.passed.take().map_or(result, |limit| Err(Box::new(limit)));
             self.steps = if result.is_ok() { meter.steps.get() } else { 0 };
             self.charges = meter.charges.get();
             result.map_err(|payload| match payload.downcast::<Exhausted>() {
@@ -96,22 +100,22 @@ impl Budget {
     }
 }
 
-/// Charges the steps that `cost` returns. Does not return if the budget is exhausted.
+/// Charges the steps that `cost` returns. Unwinds if the budget is exhausted.
 #[inline]
 pub(super) fn charge(cost: impl FnOnce(Prices) -> usize) {
     METER.with(|meter| {
         let Some(until) = meter.until.get() else { return };
         let Some(left) = meter.steps.get().checked_sub(cost(meter.prices.get())) else {
-            stop(Exhausted::Steps)
+            return stop(meter, Exhausted::Steps);
         };
         meter.steps.set(left);
         if meter.stack_start.get().abs_diff(stack_address()) > VALIDATION_STACK_BYTES_MAX {
-            stop(Exhausted::Stack);
+            return stop(meter, Exhausted::Stack);
         }
         let charges = meter.charges.get() + 1;
         meter.charges.set(charges);
         if charges.is_multiple_of(CHARGES_PER_CLOCK_READ) && Instant::now() > until {
-            stop(Exhausted::Time);
+            stop(meter, Exhausted::Time);
         }
     });
 }
@@ -122,8 +126,12 @@ pub(super) const fn text_steps(bytes: usize, passes: usize) -> usize {
 }
 
 #[cold]
-fn stop(exhausted: Exhausted) -> ! {
-    resume_unwind(Box::new(exhausted))
+fn stop(meter: &Meter, exhausted: Exhausted) {
+    if cfg!(panic = "unwind") {
+        resume_unwind(Box::new(exhausted));
+    }
+    meter.passed.set(Some(exhausted));
+    meter.until.set(None);
 }
 
 #[inline]

@@ -34,15 +34,24 @@ const WRITES: [(&str, Duty); 19] = [
 /// Repairs need these writes.
 const OF_REPAIRS: [&str; 5] = ["LockOperation", "Join", "AddLearner", "Promote", "Remove"];
 
+/// After this many reconciles with the same actions, only time can change the plan.
+const REPEATS_UNTIL_IDLE: usize = 3;
+
 impl World {
-    fn run_for(&mut self, reconciles: usize) {
-        for _ in 0..reconciles {
-            self.clock += 9;
+    /// Reconciles every ten seconds, and every two minutes while the store is idle.
+    fn run_for(&mut self, seconds: i64) {
+        let end = self.clock + seconds;
+        let mut last_actions = Vec::new();
+        let mut repeats = 0;
+        while self.clock < end {
+            self.clock += if repeats < REPEATS_UNTIL_IDLE { 9 } else { 119 };
             self.start_all();
             self.finish_job(true);
             self.volumes.values_mut().for_each(Volume::grow);
             self.elect_leader();
-            self.reconcile(usize::MAX);
+            let actions = self.reconcile(usize::MAX).actions;
+            repeats = if actions == last_actions { repeats + 1 } else { 0 };
+            last_actions = actions;
         }
     }
 }
@@ -59,7 +68,7 @@ fn check_duties(refused: &'static str, duty: Duty, inputs: &[Input]) {
         // A refused version also keeps a replaced `StatefulSet` from returning, until it is reverted.
         world.minor = world.set_minor;
     }
-    world.run_for(150);
+    world.run_for(1_500);
 
     let backups = world.backups.made.len();
     let follower = (0..3).find(|it| {
@@ -72,7 +81,7 @@ fn check_duties(refused: &'static str, duty: Duty, inputs: &[Input]) {
     }
     world.size_bytes = world.volume_bytes().max(SIZE_BYTES_MAX) + SIZE_BYTES;
     world.clock += 3_600;
-    world.run_for(300);
+    world.run_for(3_000);
 
     assert!(world.has_quorum(), "{refused}");
     assert!(duty == Duty::Backups || world.backups.made.len() > backups, "{refused} stops backups");
