@@ -10,33 +10,37 @@ use crate::storage::keys;
 /// A key of a run and its value.
 pub type IndexEntry = (Vec<u8>, Vec<u8>);
 
+type Entries<'a> = Box<dyn Iterator<Item = IndexEntry> + 'a>;
+
 impl Overlay {
     /// All entries of the run for this overlay, strictly ascending by key. Each kind of entry is sorted only when the
     /// iterator reaches it, so that there are never sorted copies of all kinds in memory.
     pub fn index(&self, level: FeatureLevel) -> impl Iterator<Item = IndexEntry> + '_ {
         let is_tallied = level >= FeatureLevel::SEALED_KEYS && !self.records.is_empty();
         let tallied = move || is_tallied.then_some(self).into_iter();
-        // In the order of the first letters of the keys.
-        tallied()
-            .flat_map(Self::categories)
-            .chain(
-                self.holds
-                    .iter()
-                    .map(|(began_at, stream)| (keys::hold(*began_at, stream), Vec::new())),
-            )
-            .chain(lazily(|| self.postings(keys::Posting::Causation, &self.causations)))
-            .chain(lazily(|| self.removed()))
-            .chain(lazily(|| self.postings(keys::Posting::Tag, &self.tags)))
-            .chain(lazily(|| self.heads()))
-            .chain(lazily(|| self.event_ids()))
-            .chain(lazily(|| self.creations()))
-            .chain(lazily(|| self.postings(keys::Posting::Correlation, &self.correlations)))
-            .chain(lazily(|| self.snapshot_lists()))
-            .chain(lazily(|| self.postings(keys::Posting::Type, &self.types)))
-            .chain(tallied().flat_map(Self::tallies))
-            .chain(lazily(|| self.versions()))
-            .chain(tallied().map(Self::tallied_seal))
-            .chain(lazily(|| self.removed_snapshots()))
+        // In the order of the first letters of the keys. A chain of iterators would move each entry through all links.
+        let kinds = [
+            lazily(move || tallied().flat_map(Self::categories)),
+            lazily(|| self.hold_entries()),
+            lazily(|| self.postings(keys::Posting::Causation, &self.causations)),
+            lazily(|| self.removed()),
+            lazily(|| self.postings(keys::Posting::Tag, &self.tags)),
+            lazily(|| self.heads()),
+            lazily(|| self.event_ids()),
+            lazily(|| self.creations()),
+            lazily(|| self.postings(keys::Posting::Correlation, &self.correlations)),
+            lazily(|| self.snapshot_lists()),
+            lazily(|| self.postings(keys::Posting::Type, &self.types)),
+            lazily(move || tallied().flat_map(Self::tallies)),
+            lazily(|| self.versions()),
+            lazily(move || tallied().map(Self::tallied_seal)),
+            lazily(|| self.removed_snapshots()),
+        ];
+        kinds.into_iter().flat_map(|start| start())
+    }
+
+    fn hold_entries(&self) -> impl Iterator<Item = IndexEntry> + '_ {
+        self.holds.iter().map(|(began_at, stream)| (keys::hold(*began_at, stream), Vec::new()))
     }
 
     /// Apply does not index them: reads examine all records of an overlay instead.
@@ -129,8 +133,11 @@ impl Overlay {
     }
 }
 
-fn lazily<I: Iterator>(make: impl FnOnce() -> I) -> impl Iterator<Item = I::Item> {
-    std::iter::once_with(make).flatten()
+fn lazily<'a, I>(start: impl FnOnce() -> I + 'a) -> Box<dyn FnOnce() -> Entries<'a> + 'a>
+where
+    I: Iterator<Item = IndexEntry> + 'a,
+{
+    Box::new(|| Box::new(start()))
 }
 
 /// The entries of a map, sorted by key.
