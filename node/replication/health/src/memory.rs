@@ -189,9 +189,9 @@ impl MemoryMonitor {
     fn notify(&self, before: MemoryLevel, level: MemoryLevel, usage: MemoryUsage, at_us: u64) {
         let MemoryUsage { used, total } = usage;
         if level > before {
-            tracing::warn!(?level, used, total, "the memory level has risen");
+            tracing::warn!(memory_level = ?level, used, total, "the memory level has risen");
         } else {
-            tracing::info!(?level, used, total, "the memory level has fallen");
+            tracing::info!(memory_level = ?level, used, total, "the memory level has fallen");
         }
         let member = self.shared.node.member();
         self.shared.notices.send_replace(Some(v1::MemoryNotice {

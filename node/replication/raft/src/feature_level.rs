@@ -149,7 +149,7 @@ impl Levels {
                     return Err(ProposeError::Unknown.into());
                 }
             };
-            tracing::info!(%level, "the feature level is raised");
+            tracing::info!(feature_level = %level, "the feature level is raised");
         }
         Ok(level)
     }
