@@ -1,5 +1,5 @@
-//! Checks the parts of the project's language that a program can check. The texts name components as subjects, and names
-//! of tests are short.
+//! Checks the parts of the project's language that a program can check. The texts name components as subjects, names of
+//! tests are short, and the fields of log lines have names of their own.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -18,6 +18,9 @@ const VAGUE_SUBJECTS: [&str; 8] = [
 
 /// Most words in the name of a test.
 const TEST_WORDS_MAX: usize = 8;
+
+/// The keys that each line of a JSON log has beside its fields.
+const KEYS_OF_LOG_LINES: [&str; 3] = ["level", "target", "timestamp"];
 
 const EXTENSIONS: [&str; 9] = ["go", "hcl", "md", "proto", "rs", "sh", "toml", "tpl", "yaml"];
 
@@ -60,6 +63,27 @@ fn test_names(text: &str) -> impl Iterator<Item = &str> {
         let name = line.strip_prefix("async fn ").or_else(|| line.strip_prefix("fn "))?;
         std::mem::take(&mut marked).then(|| name.split('(').next().unwrap_or(name))
     })
+}
+
+/// The names of the fields in all log lines of a Rust file. Fields stand before the message.
+fn log_fields(text: &str) -> impl Iterator<Item = &str> {
+    let calls = ["debug!(", "info!(", "warn!(", "error!("].into_iter();
+    calls
+        .flat_map(|call| text.split(call).skip(1))
+        .flat_map(|rest| rest.split(['"', ';']).next().unwrap_or_default().split(','))
+        .map(|field| {
+            field.split('=').next().unwrap_or_default().trim().trim_start_matches(['%', '?'])
+        })
+}
+
+#[test]
+fn log_fields_repeat_no_key_of_json() {
+    let example = concat!("info", "!(target: PLACE, %level, used = ?bytes, \"raised\");");
+    assert_eq!(log_fields(example).collect::<Vec<_>>(), ["target: PLACE", "level", "used", ""]);
+    for (path, text) in read_texts() {
+        let repeated = log_fields(&text).find(|field| KEYS_OF_LOG_LINES.contains(field));
+        assert_eq!(repeated, None, "rename this field of a log line in {}", path.display());
+    }
 }
 
 #[test]
