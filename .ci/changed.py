@@ -32,9 +32,9 @@ KINDS = {
     "cluster": "tests on Kubernetes",
 }
 # Links, paths and manifests in all pages, and the options of their commands.
-CHECKS_OF_EVERY_PAGE = ["own:crds:manual::", "unit:cli:manual_commands_are_valid", "unit:setup:command::"]
+CHECKS_OF_EVERY_PAGE = ["own:crds:manual::", "unit:commands:manual_commands_are_valid", "unit:setup:command::"]
 # These find pages for other tests, which the table or the list above names.
-INDIRECT_READERS = ["e2e", "node/testkit", "node/cli/src/manual.rs"]
+INDIRECT_READERS = ["e2e", "node/testkit", "node/commands/src/manual.rs"]
 
 Plan = dict[str, list[str]]
 

@@ -14,13 +14,15 @@ any other word   a module of `node/tests/it`
 
 CLIENTS = "client:go client:python client:typescript process:package_passes_the_shared_cases"
 CLUSTER = "cluster:every_pod_of_a_ready_store_serves_requests"
+COMMAND_LINE = "own:cli input_files manual::events manual::first_steps manual::command_line"
 OPERATOR = "quick:operator own:operator"
 
 # The longest start of a path decides.
 ROWS = {
     "node/api/": "quick:api doc:api calls client_calls connections failover",
-    "node/cli/": "quick:cli own:cli input_files manual::events manual::first_steps manual::command_line",
+    "node/cli/": f"quick:cli {COMMAND_LINE}",
     "node/codegen/": "generated",
+    "node/commands/": f"quick:commands {COMMAND_LINE}",
     "node/connect/": "quick:connect read_models stored",
     "node/console/": "quick:console console",
     "node/engine/": "quick:engine own:engine calls seeds sealed_state stored",

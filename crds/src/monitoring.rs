@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "camelCase")]
 pub struct MonitoringSpec {
     /// `error`, `warn`, `info`, `debug` or `trace`, and levels of modules, as in `info,reckon_node::raft=debug`. Absent:
-    /// the setting `logging.level`.
+    /// the setting `logging.level`. In a release, `trace` shows the same as `debug`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024))]
     #[x_kube(

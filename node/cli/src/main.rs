@@ -1,53 +1,16 @@
 //! `reckon`: the command line of a store, also installed as `kubectl reckon`.
 //!
-//! `command_line` and `kubectl` parse the arguments and run one of the `commands`, which share the other modules.
-
-mod arguments;
-mod command_line;
-mod commands;
-mod contexts;
-mod decision;
-mod event_ids;
-mod event_json;
-mod failure;
-mod format;
-mod help;
-mod input;
-mod invocation;
-#[cfg(feature = "kubectl")]
-mod kubectl;
-#[cfg(test)]
-mod manual;
-mod output;
-mod process;
+//! Its code is in `reckon-commands`, so that a release can optimise that for size, and link this program at level 1.
 
 use std::process::ExitCode;
 
 use mimalloc::MiMalloc;
 
-use crate::command_line::Args;
-use crate::failure::Failure;
-use crate::format::Format;
-use crate::output::Output;
-
-/// The same allocator as in the node, so that `reckon bench` measures the store and not the system's allocator.
+/// A fast allocator, so that `reckon bench` measures the store and not the system's allocator.
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
     reckon_nss::use_built_in_services();
-    #[cfg(feature = "kubectl")]
-    if let Some(plugin) = kubectl::Plugin::from_invocation() {
-        return end(plugin.output, |output| plugin.run(output));
-    }
-    let args = Args::from_invocation();
-    end(args.output, |output| args.run(output))
-}
-
-fn end(format: Format, run: impl FnOnce(&mut Output) -> Result<(), Failure>) -> ExitCode {
-    let mut output = Output::to_stdout(format);
-    match run(&mut output).and_then(|()| output.finish()) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.report(output.format()),
-    }
+    reckon_commands::run()
 }

@@ -85,7 +85,7 @@ pub struct ProcessOptions {
     /// The address on which to serve /healthz and /metrics.
     #[arg(long, global = true, value_name = "ADDRESS:PORT", env = "RECKON_PROBE_LISTEN")]
     pub probe_listen: Option<SocketAddr>,
-    /// The log level: error, warn, info, debug or trace.
+    /// The log level: error, warn, info or debug. In a release, trace shows the same as debug.
     #[arg(
         long,
         global = true,

@@ -30,7 +30,7 @@ pub(super) fn late_from(start: Instant, timeout: Duration) -> Instant {
 
 /// How long one attempt may take.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Patience {
+enum AttemptTimeout {
     /// The timeout of an attempt, and the time to send the request.
     Short,
     /// The deadline of the call.
@@ -43,12 +43,12 @@ impl Client {
     /// Sends `message` until a server answers or refuses it permanently, or the deadline passes. Only for messages that
     /// are safe to send twice.
     pub(super) async fn call<M: UnaryRequest>(&self, message: M) -> Result<M::Answer, Error> {
-        Ok(self.send_encoded(encode(message), Patience::Short).await?.restore())
+        Ok(self.send_encoded(encode(message), AttemptTimeout::Short).await?.restore())
     }
 
     /// Like [`Client::call`], for calls that read much data and may take long: one attempt may use the whole deadline.
     pub(super) async fn call_long<M: UnaryRequest>(&self, message: M) -> Result<M::Answer, Error> {
-        Ok(self.send_encoded(encode(message), Patience::Long).await?.restore())
+        Ok(self.send_encoded(encode(message), AttemptTimeout::Long).await?.restore())
     }
 
     /// Like [`Client::call_long`], but the default deadline does not end an attempt. The node ends work that does not
@@ -57,7 +57,7 @@ impl Client {
         &self,
         message: M,
     ) -> Result<M::Answer, Error> {
-        Ok(self.send_encoded(encode(message), Patience::WhileAdvancing).await?.restore())
+        Ok(self.send_encoded(encode(message), AttemptTimeout::WhileAdvancing).await?.restore())
     }
 
     /// Like [`Client::call`] for a small message, but `send` makes each attempt.
@@ -88,17 +88,19 @@ impl Client {
     fn send_encoded(
         &self,
         call: EncodedCall,
-        patience: Patience,
+        timeout: AttemptTimeout,
     ) -> BoxFuture<'_, Result<Erased, Error>> {
         let options = &self.shared.options;
-        if patience == Patience::WhileAdvancing && options.deadline == Options::DEADLINE_DEFAULT {
+        if timeout == AttemptTimeout::WhileAdvancing
+            && options.deadline == Options::DEADLINE_DEFAULT
+        {
             return self.send_while_advancing(call);
         }
-        let attempt_timeout = match patience {
-            Patience::Short => {
+        let attempt_timeout = match timeout {
+            AttemptTimeout::Short => {
                 options.attempt_timeout.saturating_add(transfer_time(call.request_bytes()))
             }
-            Patience::Long | Patience::WhileAdvancing => options.deadline,
+            AttemptTimeout::Long | AttemptTimeout::WhileAdvancing => options.deadline,
         };
         Box::pin(self.until_answered_each(attempt_timeout, move |target, timeout| {
             let answer = call.clone().send(target.channel, timed((), timeout));

@@ -81,7 +81,7 @@ pub struct Sink {
     /// How long to wait for requests in progress at the end.
     #[arg(long, value_name = "TIME", default_value = "25s", value_parser = duration)]
     drain_timeout: Duration,
-    /// The log level: error, warn, info, debug or trace.
+    /// The log level: error, warn, info or debug. In a release, trace shows the same as debug.
     #[arg(long, value_name = "LEVEL", env = "RECKON_LOG_LEVEL", default_value = "info")]
     log_level: Level,
 }

@@ -30,7 +30,7 @@ pub struct Gateway {
     stores: PathBuf,
     #[command(flatten)]
     options: GatewayOptions,
-    /// The log level: error, warn, info, debug or trace.
+    /// The log level: error, warn, info or debug. In a release, trace shows the same as debug.
     #[arg(long, value_name = "LEVEL", env = "RECKON_LOG_LEVEL", default_value = "info")]
     log_level: Level,
 }

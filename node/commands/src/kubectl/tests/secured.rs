@@ -12,7 +12,7 @@ fn secured(plain_text: &str, mode: &str) -> ApiServer {
 }
 
 fn with_authority(server: ApiServer) -> ApiServer {
-    let pem = include_str!("../../../tests/certificates/issuer/ca.crt");
+    let pem = include_str!("../../../../cli/tests/certificates/issuer/ca.crt");
     let map = json!({ "metadata": {}, "data": { "ca.crt": pem } });
     server.with("/api/v1/namespaces/shop/configmaps/orders-ca", map)
 }

@@ -55,7 +55,7 @@ pub struct Sidecar {
     /// Only wait until a sidecar accepts connections on the port, at most for 30 s.
     #[arg(long, conflicts_with = "store")]
     wait: bool,
-    /// The log level: error, warn, info, debug or trace.
+    /// The log level: error, warn, info or debug. In a release, trace shows the same as debug.
     #[arg(long, value_name = "LEVEL", env = "RECKON_LOG_LEVEL", default_value = "info")]
     log_level: Level,
 }

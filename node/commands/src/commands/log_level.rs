@@ -17,7 +17,8 @@ Examples:
   reckon log-level info,reckon_node::raft=debug -e orders-0.orders-peers:7430
   reckon log-level --reset")]
 pub struct LogLevel {
-    /// error, warn, info, debug or trace, and levels of modules, as in the setting `logging.level`.
+    /// error, warn, info or debug, and levels of modules, as in the setting `logging.level`. In a release, trace shows
+    /// the same as debug.
     #[arg(required_unless_present = "reset", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     level: Option<String>,
     /// Return to the configured level after this time. Default: at the next start of the node.
