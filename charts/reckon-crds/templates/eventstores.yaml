@@ -557,7 +557,7 @@ spec:
                   logLevel:
                     description: |-
                       `error`, `warn`, `info`, `debug` or `trace`, and levels of modules, as in `info,reckon_node::raft=debug`. Absent:
-                      the setting `logging.level`.
+                      the setting `logging.level`. In a release, `trace` shows the same as `debug`.
                     maxLength: 1024
                     nullable: true
                     type: string
