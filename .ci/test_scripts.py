@@ -1,10 +1,11 @@
-"""Tests the selection of `.ci/run changed`, and the record of `.ci/release`."""
+"""Tests the selection of `.ci/run changed`, the record of `.ci/release`, and the profile of a release."""
 
 import os
 import re
 import shutil
 import subprocess
 import tempfile
+import tomllib
 import unittest
 from pathlib import Path
 
@@ -160,6 +161,18 @@ class Checkout(unittest.TestCase):
         step = "DURING='echo $*' .ci/run simulation"
         self.assertIn("clean --quiet --package=reckon-log\n", self.shell(step))
         self.assertNotIn("clean", self.shell(step))
+
+
+class ReleaseProfile(unittest.TestCase):
+    def test_programs_with_own_settings_are_stripped(self):
+        # Cargo does not apply the profile's `strip` to them.
+        settings = tomllib.loads((ROOT / "Cargo.toml").read_text())["profile"]["release"]["package"]
+        manifests = [ROOT / file for file in git("ls-files", "*/Cargo.toml").stdout.split()]
+        programs = [it for it in manifests if (it.parent / "src/main.rs").exists()]
+        names = {tomllib.loads(it.read_text())["package"]["name"] for it in programs}
+        self.assertIn("reckon-cli", names)
+        for name in names & settings.keys():
+            self.assertTrue(settings[name].get("strip"), name)
 
 
 if __name__ == "__main__":

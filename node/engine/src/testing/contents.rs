@@ -31,7 +31,7 @@ impl Contents {
     pub fn write(&mut self, offset: usize, bytes: &[u8]) {
         let end = offset + bytes.len();
         let live = Arc::make_mut(&mut self.live);
-        live.resize(live.len().max(end), 0);
+        extend_with_zeroes(live, end);
         live[offset..end].copy_from_slice(bytes);
         let written = offset / SECTOR_BYTES..end.div_ceil(SECTOR_BYTES);
         self.lost.retain(|sector| !written.contains(sector));
@@ -39,7 +39,9 @@ impl Contents {
 
     /// Truncates the file, or extends it with zeroes.
     pub fn resize(&mut self, bytes: usize) {
-        Arc::make_mut(&mut self.live).resize(bytes, 0);
+        let live = Arc::make_mut(&mut self.live);
+        live.truncate(bytes);
+        extend_with_zeroes(live, bytes);
         self.lost.retain(|sector| sector * SECTOR_BYTES < bytes);
     }
 
@@ -110,4 +112,9 @@ impl Contents {
         bytes.resize(self.live.len(), 0);
         bytes
     }
+}
+
+/// Extends the bytes to at least this length. Without optimisation, `Vec::resize` writes each byte on its own.
+fn extend_with_zeroes(bytes: &mut Vec<u8>, length: usize) {
+    bytes.append(&mut vec![0; length.saturating_sub(bytes.len())]);
 }
