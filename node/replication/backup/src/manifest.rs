@@ -184,12 +184,19 @@ impl Manifest {
             return Err(BackupError::damaged(&name, "it does not match the digest in its name"));
         }
         let unreadable = |error: serde_json::Error| BackupError::damaged(&name, error.to_string());
-        let Versioned { format_version } = serde_json::from_slice(object).map_err(unreadable)?;
+        let parsed = serde_json::from_slice::<Self>(object);
+        let format_version = match &parsed {
+            Ok(manifest) => manifest.format_version,
+            // Another format may have other fields.
+            Err(_) => {
+                serde_json::from_slice::<Versioned>(object).map_err(unreadable)?.format_version
+            }
+        };
         if format_version != FORMAT_VERSION {
             let (found, known) = (format_version, FORMAT_VERSION);
             return Err(BackupError::Version { object: name, found, known });
         }
-        let manifest: Self = serde_json::from_slice(object).map_err(unreadable)?;
+        let manifest = parsed.map_err(unreadable)?;
         if manifest.objects().any(|file| digest::parse(&file.digest).is_none()) {
             return Err(BackupError::damaged(&name, "it has a file with an invalid digest"));
         }
@@ -270,9 +277,10 @@ pub(crate) mod tests {
     #[test]
     fn newer_format_is_not_reported_as_damage() {
         let newer = Manifest { format_version: FORMAT_VERSION + 1, ..manifest(4, 1_000) };
-        let (id, object) = newer.encode();
-        let refused = Manifest::decode(&id, &object).unwrap_err();
-        assert!(matches!(refused, BackupError::Version { found: 2, .. }), "{refused}");
+        for object in [newer.encode().1, br#"{"format_version": 2, "seal": "other"}"#.to_vec()] {
+            let refused = Manifest::decode(&name_digest(&object), &object).unwrap_err();
+            assert!(matches!(refused, BackupError::Version { found: 2, .. }), "{refused}");
+        }
     }
 
     #[test]
