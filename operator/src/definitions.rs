@@ -30,7 +30,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(30);
 /// Checks periodically that the API server serves the operator's resource definitions with all fields, and that the
 /// operator may read them. `has_all_fields` follows the lookup of the fields alone: a namespace that cannot be read must
 /// not stop the work in the others.
-pub async fn watch_definitions(
+pub(crate) async fn watch_definitions(
     client: &Client,
     namespace: Option<&String>,
     readiness: &Readiness,

@@ -28,7 +28,7 @@ pub struct Options {
 
 /// Serves the stores of these namespaces, or of all. Listens only when it knows the stores, so a probe of the port shows
 /// that it is ready.
-pub async fn run(
+pub(crate) async fn run(
     client: &Client,
     namespaces: &[String],
     options: Options,

@@ -79,7 +79,7 @@ pub struct Pages {
 }
 
 /// Serves metrics and probes until `stop` completes.
-pub async fn serve(
+pub(crate) async fn serve(
     listener: TcpListener,
     pages: Pages,
     stop: impl Future<Output = ()> + Send + 'static,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::Api;
 use kube::{Client, Config as ClientConfig};
@@ -46,10 +47,12 @@ pub enum Error {
 }
 
 /// Removes the operator's finalizers, after the operator was uninstalled.
-pub async fn uninstall(config: &Config) -> Result<(), Error> {
-    let (cluster, _) = cluster().await?;
-    let client = client(cluster, REQUEST_TIMEOUT)?;
-    Ok(uninstall::remove_finalizers(&client, &config.namespaces).await?)
+pub fn uninstall(config: &Config) -> BoxFuture<'_, Result<(), Error>> {
+    Box::pin(async move {
+        let (cluster, _) = cluster().await?;
+        let client = client(cluster, REQUEST_TIMEOUT)?;
+        Ok(uninstall::remove_finalizers(&client, &config.namespaces).await?)
+    })
 }
 
 /// Runs the gateway until `stop` completes.

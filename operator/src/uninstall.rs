@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use kube::api::Api;
 use kube::core::DeserializeGuard;
 use kube::{Client, ResourceExt};
@@ -18,25 +19,30 @@ use crate::subscription::observe::FINALIZER as SUBSCRIPTION_FINALIZER;
 const PASS_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Removes the operator's finalizers in some namespaces, or in all, until two passes find none.
-pub async fn remove_finalizers(client: &Client, namespaces: &[String]) -> Result<(), Error> {
-    let namespaces: Vec<Option<&str>> = match namespaces {
-        [] => vec![None],
-        some => some.iter().map(|namespace| Some(namespace.as_str())).collect(),
-    };
-    let mut clean_passes = 0;
-    while clean_passes < 2 {
-        let mut removed = 0;
-        for namespace in &namespaces {
-            let stores: Api<DeserializeGuard<EventStore>> = api(client, *namespace);
-            removed += remove_finalizer(client, &stores, FINALIZER).await?;
-            let subscriptions: Api<DeserializeGuard<Subscription>> = api(client, *namespace);
-            removed += remove_finalizer(client, &subscriptions, SUBSCRIPTION_FINALIZER).await?;
+pub fn remove_finalizers<'a>(
+    client: &'a Client,
+    namespaces: &'a [String],
+) -> BoxFuture<'a, Result<(), Error>> {
+    Box::pin(async move {
+        let namespaces: Vec<Option<&str>> = match namespaces {
+            [] => vec![None],
+            some => some.iter().map(|namespace| Some(namespace.as_str())).collect(),
+        };
+        let mut clean_passes = 0;
+        while clean_passes < 2 {
+            let mut removed = 0;
+            for namespace in &namespaces {
+                let stores: Api<DeserializeGuard<EventStore>> = api(client, *namespace);
+                removed += remove_finalizer(client, &stores, FINALIZER).await?;
+                let subscriptions: Api<DeserializeGuard<Subscription>> = api(client, *namespace);
+                removed += remove_finalizer(client, &subscriptions, SUBSCRIPTION_FINALIZER).await?;
+            }
+            info!(removed, "removed finalizers");
+            clean_passes = if removed == 0 { clean_passes + 1 } else { 0 };
+            tokio::time::sleep(PASS_INTERVAL).await;
         }
-        info!(removed, "removed finalizers");
-        clean_passes = if removed == 0 { clean_passes + 1 } else { 0 };
-        tokio::time::sleep(PASS_INTERVAL).await;
-    }
-    Ok(())
+        Ok(())
+    })
 }
 
 /// Removes a finalizer from all objects that have it. Returns their number.

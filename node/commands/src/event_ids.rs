@@ -4,7 +4,7 @@ use reckon_api::client::Error;
 use reckon_api::{Client, Reason, v1};
 
 /// Adds the stream that has the id to a refusal with `EVENT_ID_REUSED`, if the caller may read this stream.
-pub async fn name_stream_of_id(client: &Client, mut error: Error) -> Error {
+pub(crate) async fn name_stream_of_id(client: &Client, mut error: Error) -> Error {
     if let Error::Refused { reason: Some(Reason::EventIdReused), message, metadata, .. } =
         &mut error
         && let Some(event_id) = metadata.get("event_id").cloned()

@@ -20,7 +20,7 @@ pub async fn soon<T>(call: impl Future<Output = Result<T, Error>>) -> Result<T, 
 }
 
 /// The status of the first node that answers. Needs no quorum.
-pub async fn fetch_status(client: &Client) -> Result<v1::StatusResponse, Failure> {
+pub(crate) async fn fetch_status(client: &Client) -> Result<v1::StatusResponse, Failure> {
     let send = |node, request| async move { ClusterClient::new(node).status(request).await };
     // A member that is cut off would delay the others by a whole deadline.
     let endpoints = client.options().endpoints.iter();
@@ -33,7 +33,7 @@ pub async fn fetch_status(client: &Client) -> Result<v1::StatusResponse, Failure
 }
 
 /// The overview of the leader, or else that of the node that reaches the most members.
-pub async fn fetch_overview(client: &Client) -> Result<v1::OverviewResponse, Failure> {
+pub(crate) async fn fetch_overview(client: &Client) -> Result<v1::OverviewResponse, Failure> {
     let send = |node, request| async move { HealthClient::new(node).overview(request).await };
     let ask =
         |endpoint| ask_in_turn(client, slice::from_ref(endpoint), v1::OverviewRequest {}, send);
@@ -60,7 +60,7 @@ pub async fn fetch_overview(client: &Client) -> Result<v1::OverviewResponse, Fai
 }
 
 /// The status of each endpoint. The nodes of a standby do not know each other.
-pub async fn survey_endpoints(client: &Client) -> v1::OverviewResponse {
+pub(crate) async fn survey_endpoints(client: &Client) -> v1::OverviewResponse {
     let endpoints = &client.options().endpoints;
     let calls: Vec<_> = endpoints.iter().map(|endpoint| soon(client.status(endpoint))).collect();
     let mut overview = v1::OverviewResponse::default();

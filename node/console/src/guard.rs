@@ -21,7 +21,7 @@ const HEADERS: [(&str, &str); 5] = [
     ("referrer-policy", "same-origin"),
 ];
 
-pub async fn protect(request: Request, next: Next) -> Response {
+pub(crate) async fn protect(request: Request, next: Next) -> Response {
     let mut response = match check(&request) {
         Ok(()) => next.run(request).await,
         Err(why) => (StatusCode::FORBIDDEN, why).into_response(),

@@ -70,7 +70,11 @@ pub fn start_at(number: u64) -> v1::ReadFrom {
 }
 
 /// Finds the newest events for a filter that indexes answer.
-pub async fn look_up(client: &Client, range: v1::CountRequest, rows: u32) -> Result<Found, Error> {
+pub(crate) async fn look_up(
+    client: &Client,
+    range: v1::CountRequest,
+    rows: u32,
+) -> Result<Found, Error> {
     let mut found = Found::default();
     (found.next_position, _) = found.read(client, range, u64::MAX, rows).await?;
     Ok(found)
@@ -78,7 +82,7 @@ pub async fn look_up(client: &Client, range: v1::CountRequest, rows: u32) -> Res
 
 /// Finds the newest events for any filter within about `time`. A read could examine the whole store without reporting
 /// its progress, so each step first counts the matches in a range of positions.
-pub async fn scan(
+pub(crate) async fn scan(
     client: &Client,
     range: v1::CountRequest,
     time: Duration,

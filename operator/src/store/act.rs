@@ -50,7 +50,11 @@ pub struct Done {
 }
 
 /// Carries out a plan.
-pub async fn act(context: &Context, seen: &mut Observation, plan: &Plan) -> Result<Done, Error> {
+pub(crate) async fn act(
+    context: &Context,
+    seen: &mut Observation,
+    plan: &Plan,
+) -> Result<Done, Error> {
     let mut done = Done::default();
     // Certificates are renewed also while the objects must stay unchanged. For a store without a `StatefulSet` they are
     // created together with the objects.
@@ -116,7 +120,7 @@ impl Failed {
 }
 
 /// Carries out the plan for the read replicas. A failure replaces its finding, and affects nothing else.
-pub async fn act_on_read_replicas(
+pub(crate) async fn act_on_read_replicas(
     context: &Context,
     seen: &mut Observation,
     plan: &mut ReplicasPlan,

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Pod;
 use kube::api::Api;
@@ -51,9 +52,14 @@ const PAUSED: Duration = Duration::from_secs(15);
 pub type Error = reconcile::Error<act::Error>;
 
 /// Reconciles a store once: observes, plans, acts and reports. Returns when the next reconcile follows.
-pub async fn reconcile(cached: Arc<EventStore>, context: Arc<Context>) -> Result<Action, Error> {
-    let uid = cached.uid().unwrap_or_default();
-    context.reconciles.run_once(&uid, || run_once(&cached, &context)).await
+pub fn reconcile(
+    cached: Arc<EventStore>,
+    context: Arc<Context>,
+) -> BoxFuture<'static, Result<Action, Error>> {
+    Box::pin(async move {
+        let uid = cached.uid().unwrap_or_default();
+        context.reconciles.run_once(&uid, || run_once(&cached, &context)).await
+    })
 }
 
 async fn reconcile_if_readable(
@@ -72,7 +78,7 @@ async fn reconcile_if_readable(
 
 async fn run_once(cached: &EventStore, context: &Context) -> Result<Action, Error> {
     let namespace = cached.namespace().unwrap_or_default();
-    let observation = Box::pin(observe::observe(context, &namespace, &cached.name_any())).await;
+    let observation = observe::observe(context, &namespace, &cached.name_any()).await;
     let Some(mut seen) = observation.map_err(Error::Observe)? else {
         context.forget(cached);
         return Ok(Action::await_change());
@@ -157,7 +163,7 @@ const fn backoff_max(error: &Error) -> Duration {
 
 /// Reconciles the stores of one namespace, or of all, until the future is dropped. `watching` is a client for
 /// long-lived requests; `synced` is called when the initial lists are complete.
-pub async fn run(
+pub(crate) async fn run(
     watching: Client,
     namespace: Option<&str>,
     context: Arc<Context>,

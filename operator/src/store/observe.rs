@@ -18,6 +18,7 @@ mod volumes;
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use futures::future::join_all;
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{PersistentVolumeClaim, Pod};
@@ -79,90 +80,94 @@ impl Observation {
 }
 
 /// Observes a store; `None` if it does not exist.
-pub async fn observe(
-    context: &Context,
-    namespace: &str,
-    name: &str,
-) -> Result<Option<Observation>, Error> {
-    let client = &context.client;
-    let stores: Api<EventStore> = Api::namespaced(client.clone(), namespace);
-    let Some(store) = bounded(stores.get_opt(name)).await? else {
-        return Ok(None);
-    };
-    let ((set, mut pods, claims), authority) = tokio::try_join!(
-        read_objects(client, namespace, name),
-        security::read_authority(client, &store),
-    )?;
-    let replica_pods = read_replicas::take_pods(name, &mut pods.items);
-    // A `StatefulSet` that does not belong to the store is ignored. A deletion does not wait for its pods either.
-    let is_own = |set: &StatefulSet| ownership::is_own(&set.metadata, &store);
-    if ownership::is_deleted(&store) && set.as_ref().is_some_and(|set| !is_own(set)) {
-        pods.items.clear();
-    }
-    let set = set.filter(is_own);
-    let archive = Box::pin(archive::observe(client, &store, &pods.items)).await?;
-    let fallback_settings = settings::fallback(&store, set.as_ref(), &pods.items);
-    let access = security::credentials(&store, authority.as_ref());
-    let mut addresses: Vec<Address> =
-        pods.iter().filter_map(|pod| address(pod, namespace, access.clone())).collect();
-    let (answers, replicas) = tokio::join!(
-        join_all(addresses.iter().map(|address| context.nodes.status(address))),
-        Box::pin(read_replicas::observe(context, &store, &replica_pods, &claims.items, access)),
-    );
-    let mut replicas = replicas?;
-    let security = security::Seen::new(authority, &pods.items, &claims.items, &addresses, &answers)
-        .with_read_replicas(&replica_pods, &replicas.addresses, &replicas.answers);
-    let Answers { nodes, membership, checked, retention } =
-        Box::pin(ask_members(context, &store, &addresses, &answers)).await;
-    let node = |uid: &str| nodes[addresses.iter().position(|address| address.uid == uid)?].clone();
-    let mut pod_views: Vec<PodView> = pods
-        .iter()
-        .filter_map(|pod| pod_view(&store, name, set.as_ref(), pod, node(&pod.uid()?)))
-        .collect();
-    pod_views.sort_by_key(|pod| pod.ordinal);
-    addresses.extend(replicas.addresses);
-    let voters =
-        Rollout { store: &store, set: set.as_ref(), pods: &pods.items, addresses: &addresses };
-    let readers = Rollout { set: replicas.set.as_ref(), pods: &replica_pods, ..voters };
-    Box::pin(obstacles::add(context, voters, &mut pod_views)).await?;
-    Box::pin(obstacles::add(context, readers, &mut replicas.view.pods)).await?;
-    let inherited_pods = [voters, readers].into_iter().flat_map(find_inherited_pods).collect();
-    let claim_views = volumes::claims(client, &store, &pod_views, &claims.items).await;
-    let secrets = secrets::observe(client, &store, set.as_ref()).await?;
-    let missing = MissingForBackups {
-        secret: secrets.missing_for_backups.clone(),
-        claim: missing_backup_claim(client, &store).await?,
-    };
-    let mut observed = Observed {
-        now: Timestamp::now(),
-        desired: desired(&store, &context.pods.node_image, missing),
-        status: store.status.clone().unwrap_or_default(),
-        set: refusals::view_with_refusal(client, set.as_ref(), &pod_views).await,
-        pods: pod_views,
-        claims: claim_views,
-        read_replicas: replicas.view,
-        membership,
-        checked,
-        retention,
-        archive,
-        job: context.jobs.of(&store.uid().unwrap_or_default()),
-        upgraded_first: None,
-    };
-    Box::pin(moves::add_halts(context, set.as_ref(), &addresses, &mut observed)).await;
-    Ok(Some(Observation {
-        store,
-        observed,
-        addresses,
-        claims: claims.items,
-        claim_template: set.as_ref().and_then(ClaimTemplate::of_set),
-        replica_claim_template: replicas.set.as_ref().and_then(ClaimTemplate::of_set),
-        set_generation: set.as_ref().and_then(|set| set.metadata.generation),
-        secrets,
-        inherited_pods,
-        fallback_settings,
-        security,
-        definitions: None,
-    }))
+pub fn observe<'a>(
+    context: &'a Context,
+    namespace: &'a str,
+    name: &'a str,
+) -> BoxFuture<'a, Result<Option<Observation>, Error>> {
+    Box::pin(async move {
+        let client = &context.client;
+        let stores: Api<EventStore> = Api::namespaced(client.clone(), namespace);
+        let Some(store) = bounded(stores.get_opt(name)).await? else {
+            return Ok(None);
+        };
+        let ((set, mut pods, claims), authority) = tokio::try_join!(
+            read_objects(client, namespace, name),
+            security::read_authority(client, &store),
+        )?;
+        let replica_pods = read_replicas::take_pods(name, &mut pods.items);
+        // A `StatefulSet` that does not belong to the store is ignored. A deletion does not wait for its pods either.
+        let is_own = |set: &StatefulSet| ownership::is_own(&set.metadata, &store);
+        if ownership::is_deleted(&store) && set.as_ref().is_some_and(|set| !is_own(set)) {
+            pods.items.clear();
+        }
+        let set = set.filter(is_own);
+        let archive = Box::pin(archive::observe(client, &store, &pods.items)).await?;
+        let fallback_settings = settings::fallback(&store, set.as_ref(), &pods.items);
+        let access = security::credentials(&store, authority.as_ref());
+        let mut addresses: Vec<Address> =
+            pods.iter().filter_map(|pod| address(pod, namespace, access.clone())).collect();
+        let (answers, replicas) = tokio::join!(
+            join_all(addresses.iter().map(|address| context.nodes.status(address))),
+            Box::pin(read_replicas::observe(context, &store, &replica_pods, &claims.items, access)),
+        );
+        let mut replicas = replicas?;
+        let security =
+            security::Seen::new(authority, &pods.items, &claims.items, &addresses, &answers)
+                .with_read_replicas(&replica_pods, &replicas.addresses, &replicas.answers);
+        let Answers { nodes, membership, checked, retention } =
+            Box::pin(ask_members(context, &store, &addresses, &answers)).await;
+        let node =
+            |uid: &str| nodes[addresses.iter().position(|address| address.uid == uid)?].clone();
+        let mut pod_views: Vec<PodView> = pods
+            .iter()
+            .filter_map(|pod| pod_view(&store, name, set.as_ref(), pod, node(&pod.uid()?)))
+            .collect();
+        pod_views.sort_by_key(|pod| pod.ordinal);
+        addresses.extend(replicas.addresses);
+        let voters =
+            Rollout { store: &store, set: set.as_ref(), pods: &pods.items, addresses: &addresses };
+        let readers = Rollout { set: replicas.set.as_ref(), pods: &replica_pods, ..voters };
+        Box::pin(obstacles::add(context, voters, &mut pod_views)).await?;
+        Box::pin(obstacles::add(context, readers, &mut replicas.view.pods)).await?;
+        let inherited_pods = [voters, readers].into_iter().flat_map(find_inherited_pods).collect();
+        let claim_views = volumes::claims(client, &store, &pod_views, &claims.items).await;
+        let secrets = secrets::observe(client, &store, set.as_ref()).await?;
+        let missing = MissingForBackups {
+            secret: secrets.missing_for_backups.clone(),
+            claim: missing_backup_claim(client, &store).await?,
+        };
+        let mut observed = Observed {
+            now: Timestamp::now(),
+            desired: desired(&store, &context.pods.node_image, missing),
+            status: store.status.clone().unwrap_or_default(),
+            set: refusals::view_with_refusal(client, set.as_ref(), &pod_views).await,
+            pods: pod_views,
+            claims: claim_views,
+            read_replicas: replicas.view,
+            membership,
+            checked,
+            retention,
+            archive,
+            job: context.jobs.of(&store.uid().unwrap_or_default()),
+            upgraded_first: None,
+        };
+        Box::pin(moves::add_halts(context, set.as_ref(), &addresses, &mut observed)).await;
+        Ok(Some(Observation {
+            store,
+            observed,
+            addresses,
+            claims: claims.items,
+            claim_template: set.as_ref().and_then(ClaimTemplate::of_set),
+            replica_claim_template: replicas.set.as_ref().and_then(ClaimTemplate::of_set),
+            set_generation: set.as_ref().and_then(|set| set.metadata.generation),
+            secrets,
+            inherited_pods,
+            fallback_settings,
+            security,
+            definitions: None,
+        }))
+    })
 }
 
 /// Makes the calls that follow from the status of the nodes.

@@ -28,7 +28,7 @@ use crate::store::plan::{
 use crate::store::resources::{quantity, selector_text, wanted_size};
 use crate::store::security;
 
-pub use events::announce;
+pub(crate) use events::announce;
 use events::announce_changes;
 pub(crate) use events::{event, publish};
 
@@ -49,7 +49,7 @@ const REMEDIATED_MAX: usize = 20;
 pub type Error = requests::Error;
 
 /// Writes the status that follows from the observation, the plan and the failure, if it changed.
-pub async fn report(
+pub(crate) async fn report(
     context: &Context,
     seen: &mut Observation,
     plan: &Plan,
@@ -80,7 +80,7 @@ pub async fn report(
 }
 
 /// Applies a status, if the store has not changed since it was observed.
-pub async fn write(
+pub(crate) async fn write(
     context: &Context,
     store: &EventStore,
     status: &EventStoreStatus,

@@ -104,7 +104,11 @@ pub struct Done {
 }
 
 /// Carries out a plan.
-pub async fn act(context: &Context, seen: &mut Observation, plan: &Plan) -> Result<Done, Error> {
+pub(crate) async fn act(
+    context: &Context,
+    seen: &mut Observation,
+    plan: &Plan,
+) -> Result<Done, Error> {
     let mut done = Done::default();
     for action in &plan.actions {
         if !context.operator.leadership.holds() {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::jiff::Timestamp;
 use kube::api::Api;
@@ -96,9 +97,14 @@ impl Context {
 }
 
 /// Reconciles a subscription once: observes, plans, acts and reports. Returns when the next reconcile follows.
-pub async fn reconcile(cached: Arc<Subscription>, context: Arc<Context>) -> Result<Action, Error> {
-    let uid = cached.uid().unwrap_or_default();
-    context.reconciles.run_once(&uid, || run_once(&cached, &context)).await
+pub fn reconcile(
+    cached: Arc<Subscription>,
+    context: Arc<Context>,
+) -> BoxFuture<'static, Result<Action, Error>> {
+    Box::pin(async move {
+        let uid = cached.uid().unwrap_or_default();
+        context.reconciles.run_once(&uid, || run_once(&cached, &context)).await
+    })
 }
 
 async fn reconcile_if_readable(
@@ -177,7 +183,7 @@ async fn observe_as_needed(
         }
     }
     let namespace = cached.namespace().unwrap_or_default();
-    Box::pin(observe::observe(context, &namespace, &cached.name_any())).await
+    observe::observe(context, &namespace, &cached.name_any()).await
 }
 
 /// An interval with a random addition of up to [`JITTER_PERCENT`].
@@ -190,7 +196,7 @@ fn add_jitter(interval: Duration, uid: &str, now: Timestamp) -> Duration {
 
 /// Reconciles the subscriptions of one namespace, or of all, until the future is dropped. `watching` is a client for
 /// long-lived requests.
-pub async fn run(watching: Client, namespace: Option<&str>, context: Arc<Context>) {
+pub(crate) async fn run(watching: Client, namespace: Option<&str>, context: Arc<Context>) {
     let subscriptions: Api<DeserializeGuard<Subscription>> = api(&watching, namespace);
     let deployments: Api<Deployment> = api(&watching, namespace);
     let stores: Api<DeserializeGuard<EventStore>> = api(&watching, namespace);

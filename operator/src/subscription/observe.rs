@@ -1,5 +1,6 @@
 //! The first step of a reconcile: reads Kubernetes and the store, and returns plain data. It decides nothing.
 
+use futures::future::BoxFuture;
 use k8s_openapi::api::apps::v1::Deployment;
 use k8s_openapi::api::core::v1::{Pod, PodSpec};
 use k8s_openapi::jiff::Timestamp;
@@ -41,22 +42,24 @@ pub struct Observation {
 }
 
 /// Observes a subscription; `None` if it does not exist.
-pub async fn observe(
-    context: &Context,
-    namespace: &str,
-    resource: &str,
-) -> Result<Option<Observation>, Error> {
-    let client = &context.operator.client;
-    let (subscriptions, deployments) = (api(client, namespace), api(client, namespace));
-    let Some(subscription) = bounded(subscriptions.get_opt(resource)).await? else {
-        return Ok(None);
-    };
-    let deployment = bounded(deployments.get_opt(&sink::name(resource))).await?;
-    Box::pin(observe_with(context, subscription, deployment)).await.map(Some)
+pub fn observe<'a>(
+    context: &'a Context,
+    namespace: &'a str,
+    resource: &'a str,
+) -> BoxFuture<'a, Result<Option<Observation>, Error>> {
+    Box::pin(async move {
+        let client = &context.operator.client;
+        let (subscriptions, deployments) = (api(client, namespace), api(client, namespace));
+        let Some(subscription) = bounded(subscriptions.get_opt(resource)).await? else {
+            return Ok(None);
+        };
+        let deployment = bounded(deployments.get_opt(&sink::name(resource))).await?;
+        Box::pin(observe_with(context, subscription, deployment)).await.map(Some)
+    })
 }
 
 /// Observes a subscription whose resource and deployment are known.
-pub async fn observe_with(
+pub(crate) async fn observe_with(
     context: &Context,
     subscription: Subscription,
     deployment: Option<Deployment>,

@@ -32,7 +32,7 @@ impl Outline {
 }
 
 /// Lists the unreadable subscriptions of a store.
-pub async fn list_unreadable(
+pub(crate) async fn list_unreadable(
     client: &Client,
     namespace: &str,
     store: &str,

@@ -26,7 +26,7 @@ use crate::store::report::{Error, condition_since, event, publish};
 const LAG_DIGITS: u32 = 2;
 
 /// Writes the status that follows from the observation, the plan and the failure, if it is due.
-pub async fn report(
+pub(crate) async fn report(
     context: &Context,
     seen: &mut Observation,
     plan: &Plan,
@@ -239,7 +239,7 @@ fn delivering(observed: &Observed) -> (&'static str, &'static str, String) {
 }
 
 /// Publishes the event for an action, if users need to know of it.
-pub async fn announce(context: &Context, seen: &Observation, action: &Action) {
+pub(crate) async fn announce(context: &Context, seen: &Observation, action: &Action) {
     let desired = &seen.observed.desired;
     let (name, store) = (&desired.name, &desired.store);
     let (type_, reason, note) = match action {

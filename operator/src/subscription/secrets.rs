@@ -34,7 +34,7 @@ struct Object {
 
 /// Reads only the objects that the sink specifies. The digest is keyed with their UIDs. Only accounts that may read the
 /// objects know these, so the digest reveals nothing to others.
-pub async fn read_secrets(
+pub(crate) async fn read_secrets(
     context: &Context,
     subscription: &Subscription,
     is_deployed: bool,

@@ -27,7 +27,7 @@ pub struct SinkFailure {
 }
 
 /// The error with which a pod of the sink last exited, if the pod is not ready again; or else why a pod does not start.
-pub async fn sink_failure(
+pub(crate) async fn sink_failure(
     client: &Client,
     subscription: &Subscription,
     destination: Destination<'_>,

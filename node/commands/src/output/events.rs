@@ -22,7 +22,7 @@ pub enum Shown {
 }
 
 /// Prints every event of a read.
-pub async fn print_all(
+pub(crate) async fn print_all(
     mut events: impl Stream<Item = Result<v1::Event, client::Error>> + Unpin,
     output: &mut Output,
     shown: Shown,
@@ -83,7 +83,7 @@ pub struct Until {
 }
 
 /// Prints the events of a follower stream, which may select one `stream`. Waits while the store is unavailable.
-pub async fn print_until(
+pub(crate) async fn print_until(
     mut following: Following,
     until: Until,
     stream: Option<&str>,

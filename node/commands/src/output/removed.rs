@@ -79,7 +79,7 @@ pub fn report_left_out(
 
 /// Prints the events of one stream, and reports the versions that are missing between them. `first` is the version
 /// with which they should begin, if that is known. Returns the last version.
-pub async fn print_versions(
+pub(crate) async fn print_versions(
     mut reading: impl Stream<Item = Result<v1::Event, client::Error>> + Unpin,
     first: Option<u64>,
     output: &mut Output,

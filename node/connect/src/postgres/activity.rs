@@ -90,7 +90,7 @@ impl Session {
 }
 
 /// Returns the session of the connection `id`, and the other transactions of the sinks of the schema.
-pub async fn read(database: &Database, id: u32) -> Result<(Session, Vec<Session>), Problem> {
+pub(crate) async fn read(database: &Database, id: u32) -> Result<(Session, Vec<Session>), Problem> {
     // A pooler leaves the name of a connection in all sessions that it has used, so the newest one counts.
     let statement = format!(
         "WITH locks AS (SELECT * FROM pg_locks WHERE locktype = 'advisory'),

@@ -34,7 +34,7 @@ struct Failure {
 }
 
 /// Records the keys and clears their rows. The caller has the lock, as for [`retry`].
-pub async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Problem> {
+pub(crate) async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Problem> {
     let record = format!(
         "INSERT INTO {}.erased_keys SELECT unnest($1) ON CONFLICT DO NOTHING",
         database.schema
@@ -65,7 +65,10 @@ pub async fn erase(database: &Database, key_ids: &[String]) -> Result<(), Proble
 }
 
 /// Clears the committed rows while a writer keeps the lock. Returns false if that fails, or has to wait for the writer.
-pub async fn clear_beside_writer(database: &Database, key_ids: &[String]) -> Result<bool, Problem> {
+pub(crate) async fn clear_beside_writer(
+    database: &Database,
+    key_ids: &[String],
+) -> Result<bool, Problem> {
     database.client.batch_execute(&database.begin_statements(Role::Eraser)).await?;
     database.limit_statements(ERASURE_BESIDE_TIME_MAX).await?;
     if database.lock_checkpoint("erasures").await.is_err() {
@@ -78,7 +81,7 @@ pub async fn clear_beside_writer(database: &Database, key_ids: &[String]) -> Res
 }
 
 /// Repeats the update of some keys with a failure. Returns whether all of them have succeeded.
-pub async fn retry(database: &Database, timeout: Duration) -> Result<bool, Problem> {
+pub(crate) async fn retry(database: &Database, timeout: Duration) -> Result<bool, Problem> {
     let kept = choose_failed(database, true).await?;
     let has_succeeded = retry_keys(database, &kept, true, timeout).await?;
     // The commit of cleared data must not wait for the hanging trigger of another key.
@@ -90,7 +93,7 @@ pub async fn retry(database: &Database, timeout: Duration) -> Result<bool, Probl
 }
 
 /// Describes a recorded failure. Rows that still have their data come first, then keys that have failed alone.
-pub async fn find_failure(database: &Database) -> Result<Option<String>, Problem> {
+pub(crate) async fn find_failure(database: &Database) -> Result<Option<String>, Problem> {
     let statement = format!(
         "SELECT 'the rows of the erased key ' || key_id || ' ' || failure FROM {}.erased_keys
          WHERE failure IS NOT NULL ORDER BY has_data DESC, is_retried DESC, key_id LIMIT 1",

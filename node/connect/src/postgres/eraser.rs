@@ -216,7 +216,7 @@ impl<'a> Eraser<'a> {
 }
 
 /// Completes all erasures so far: in the rows, in a running rebuild, and in the statistics.
-pub async fn finish(sink: &Sink<'_>) -> Result<(), Problem> {
+pub(crate) async fn finish(sink: &Sink<'_>) -> Result<(), Problem> {
     let mut eraser = Eraser::new(sink);
     loop {
         let outcome = eraser.catch_up().await;
@@ -235,7 +235,7 @@ pub async fn finish(sink: &Sink<'_>) -> Result<(), Problem> {
 }
 
 /// Repeats failed updates whenever the eraser has found one. It counts as a writer, so new erasures have precedence.
-pub async fn keep_retrying(sink: &Sink<'_>) -> Infallible {
+pub(crate) async fn keep_retrying(sink: &Sink<'_>) -> Infallible {
     let (shortest, longest) = ERASURE_RETRY_TIMEOUT.into_inner();
     let mut timeout = shortest;
     loop {

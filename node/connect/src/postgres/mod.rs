@@ -116,7 +116,7 @@ impl Sink<'_> {
     }
 }
 
-pub async fn run(
+pub(crate) async fn run(
     options: &PostgresOptions,
     store: &StoreOptions,
     process: &ProcessOptions,

@@ -82,7 +82,10 @@ impl Setup {
 }
 
 /// Creates the tables, or adds to those of version 0.2.4 what they lack.
-pub async fn ensure_tables(database: &Database, source: &SetupSource<'_>) -> Result<(), Problem> {
+pub(crate) async fn ensure_tables(
+    database: &Database,
+    source: &SetupSource<'_>,
+) -> Result<(), Problem> {
     if database.has_table("checkpoint").await? && database.has_table("reckon_state").await? {
         return Ok(());
     }
@@ -101,7 +104,7 @@ pub async fn ensure_tables(database: &Database, source: &SetupSource<'_>) -> Res
 }
 
 /// Gives the new objects of this transaction to the owner of the tables, also if an administrator runs the sink.
-pub async fn act_as_owner(database: &Database) -> Result<(), Error> {
+pub(crate) async fn act_as_owner(database: &Database) -> Result<(), Error> {
     let assume = "SELECT set_config('role', tableowner, true) FROM pg_tables
         WHERE schemaname = '{name}' AND tablename = 'events' AND pg_has_role(tableowner, 'MEMBER')";
     database.run_script(assume).await

@@ -37,7 +37,7 @@ pub struct AnalyzedTables {
 }
 
 /// Runs whenever the eraser finds the statistics outdated.
-pub async fn keep_refreshing(sink: &Sink<'_>) -> Infallible {
+pub(crate) async fn keep_refreshing(sink: &Sink<'_>) -> Infallible {
     let mut next_long_wait = Instant::now();
     loop {
         sink.outdated_statistics.notified().await;
@@ -61,7 +61,7 @@ pub async fn keep_refreshing(sink: &Sink<'_>) -> Infallible {
 }
 
 /// Confirms the erasures that the rows have shown before the refresh.
-pub async fn refresh(
+pub(crate) async fn refresh(
     sink: &Sink<'_>,
     lock_timeout: Duration,
     analyzed: &mut AnalyzedTables,

@@ -15,7 +15,7 @@ use crate::query::{address, event_address};
 use crate::reading::start_at;
 use crate::{Console, Failure, Query, limits};
 
-pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
+pub(crate) async fn show(console: Console, query: Query) -> Result<Page, Failure> {
     let event = find(&console.client, &query).await?;
     let request = v1::GraphRequest {
         start: Some(v1::graph_request::Start::EventId(event.event_id.clone())),
@@ -43,7 +43,7 @@ pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
     Ok(console.page(Section::Streams, &event.event_type, body))
 }
 
-pub async fn download(console: Console, query: Query) -> Result<Response, Failure> {
+pub(crate) async fn download(console: Console, query: Query) -> Result<Response, Failure> {
     let event = find(&console.client, &query).await?;
     let part = query.require("part")?;
     let bytes = match part {
@@ -65,7 +65,7 @@ pub async fn download(console: Console, query: Query) -> Result<Response, Failur
     Ok((headers, bytes).into_response())
 }
 
-pub async fn list_related(console: Console, query: Query) -> Result<Page, Failure> {
+pub(crate) async fn list_related(console: Console, query: Query) -> Result<Page, Failure> {
     let service =
         |node| CausationClient::new(node).max_decoding_message_size(limits::MESSAGE_BYTES_MAX);
     let (page_size, page_token) = (limits::PAGE_ROWS, query.text("page"));

@@ -9,7 +9,7 @@ use crate::html::{
 };
 use crate::{Console, Failure, Query};
 
-pub async fn list(console: Console, _: Query) -> Result<Page, Failure> {
+pub(crate) async fn list(console: Console, _: Query) -> Result<Page, Failure> {
     let links = console.client.list_links(v1::ListLinksRequest {}).await?.links;
     let rows = html! {
         @for state in &links {
@@ -33,7 +33,7 @@ pub async fn list(console: Console, _: Query) -> Result<Page, Failure> {
     Ok(console.page(Section::Links, "Links", body))
 }
 
-pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
+pub(crate) async fn show(console: Console, query: Query) -> Result<Page, Failure> {
     let name = query.require("name")?;
     let answer = console.client.link(v1::GetLinkRequest { name: name.to_owned() }).await?;
     let state = answer.link.unwrap_or_default();

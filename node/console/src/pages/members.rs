@@ -7,7 +7,7 @@ use crate::html::{Page, Section, Tone, badge, count, duration, table, time};
 use crate::{Console, Failure, Query, asking};
 
 /// Each part fails on its own: the checks also work without a leader, and then explain its absence.
-pub async fn show(console: Console, _: Query) -> Result<Page, Failure> {
+pub(crate) async fn show(console: Console, _: Query) -> Result<Page, Failure> {
     let client = &console.client;
     // First, so that the other answers are current after a wait for a leader.
     let members = client.members().await;

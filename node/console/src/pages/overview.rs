@@ -14,7 +14,7 @@ use crate::html::{Page, Section, Tone, badge, count, duration, empty, events, fa
 use crate::reading::{self, Found};
 use crate::{Console, Failure, Query, findings, limits};
 
-pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
+pub(crate) async fn show(console: Console, query: Query) -> Result<Page, Failure> {
     let client = &console.client;
     let patience =
         Duration::from_millis(query.number("wait_ms")?.unwrap_or(limits::OVERVIEW_LAG_WAIT_MS));

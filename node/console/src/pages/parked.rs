@@ -14,7 +14,11 @@ pub const PARAMETERS: &[&str] = &["name", "action", "position"];
 
 const READ_ONLY: &str = "This console is read-only. To replay or discard events, start it with `reckon console --write`.";
 
-pub async fn list(console: &Console, name: &str, page_token: String) -> Result<Markup, Failure> {
+pub(crate) async fn list(
+    console: &Console,
+    name: &str,
+    page_token: String,
+) -> Result<Markup, Failure> {
     let query = Query::default().with("name", name).with("page", &page_token);
     let request = v1::ListParkedRequest {
         subscription: Some(name.into()),
@@ -62,7 +66,7 @@ pub async fn list(console: &Console, name: &str, page_token: String) -> Result<M
     })
 }
 
-pub async fn confirm(console: Console, query: Query) -> Result<Page, Failure> {
+pub(crate) async fn confirm(console: Console, query: Query) -> Result<Page, Failure> {
     let Change { name, discards, positions } = Change::parse(&console, &query)?;
     let request = v1::GetSubscriptionRequest { subscription: Some(name.into()) };
     let parked = console.client.get_subscription(request).await?.parked;
@@ -90,7 +94,7 @@ pub async fn confirm(console: Console, query: Query) -> Result<Page, Failure> {
 }
 
 /// Answers with a redirect, so that a reload does not repeat the change.
-pub async fn change(
+pub(crate) async fn change(
     State(console): State<Console>,
     RawQuery(query): RawQuery,
 ) -> Result<Redirect, Page> {

@@ -12,7 +12,7 @@ use crate::limits::{self, PAGE_ROWS};
 use crate::{Failure, reading};
 
 /// Returns the streams whose last events are at most at the position `to`, and the position at which to continue.
-pub async fn find(
+pub(crate) async fn find(
     client: &Client,
     wanted: v1::ListStreamsRequest,
     mut to: Option<u64>,

@@ -7,7 +7,7 @@ use crate::html::{Page, Section, Tone, badge, data, empty, fact, link, pager, ta
 use crate::query::address;
 use crate::{Console, Failure, Query};
 
-pub async fn list(console: Console, query: Query) -> Result<Page, Failure> {
+pub(crate) async fn list(console: Console, query: Query) -> Result<Page, Failure> {
     let mut schemas = console.client.schemas().await?;
     schemas.retain(|schema| Some(schema.event_type.as_str()) > query.get("page"));
     let (schemas, token) = super::split_page(&schemas, |schema| &schema.event_type);
@@ -30,7 +30,7 @@ pub async fn list(console: Console, query: Query) -> Result<Page, Failure> {
     Ok(console.page(Section::Schemas, "Schemas", body))
 }
 
-pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
+pub(crate) async fn show(console: Console, query: Query) -> Result<Page, Failure> {
     let event_type = query.require("type")?;
     let version = query.number("version")?.map(u32::try_from).transpose().map_err(|_| {
         Failure::invalid(format!(

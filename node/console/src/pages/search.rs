@@ -12,7 +12,7 @@ pub const SEARCH_PARAMETERS: &[&str] =
 pub const TAIL_PARAMETERS: &[&str] =
     &["type", "tag", "prefix", "where", "system", "unfold", "from"];
 
-pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
+pub(crate) async fn show(console: Console, query: Query) -> Result<Page, Failure> {
     let times = html! {
         (field(&query, "since", "Since", "-1h"))
         (field(&query, "until", "Until", "2026-03-01 12:00"))
@@ -28,7 +28,7 @@ pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
     Ok(console.page_with_form(Section::Search, "Search", &forms, found))
 }
 
-pub async fn show_tail(console: Console, query: Query) -> Result<Page, Failure> {
+pub(crate) async fn show_tail(console: Console, query: Query) -> Result<Page, Failure> {
     let found = find(&console, &query).await.map(|found| tail(&query, &found));
     Ok(console.page_with_form(
         Section::Tail,

@@ -14,7 +14,7 @@ use crate::limits::{PAGE_ROWS, SNAPSHOT_ROWS};
 use crate::reading::{Found, start_at};
 use crate::{Console, Failure, Query};
 
-pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
+pub(crate) async fn show(console: Console, query: Query) -> Result<Page, Failure> {
     let name = query.require("name")?;
     let from = match (query.number("version")?, query.time_us("time")?) {
         (Some(_), Some(_)) => return Err(Failure::invalid("Give a version or a time, not both.")),

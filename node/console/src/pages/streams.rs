@@ -10,7 +10,7 @@ use crate::html::{
 use crate::limits::PAGE_ROWS;
 use crate::{Console, Failure, Query};
 
-pub async fn list(console: Console, query: Query) -> Result<Page, Failure> {
+pub(crate) async fn list(console: Console, query: Query) -> Result<Page, Failure> {
     let form = html! {
         form.filter {
             (prefix_field(&query))

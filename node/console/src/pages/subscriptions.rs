@@ -15,7 +15,7 @@ use crate::{Console, Failure, Query};
 /// The last three are the result of a change of parked events.
 pub const PARAMETERS: &[&str] = &["name", "page", "wait_ms", "replayed", "removed", "discarded"];
 
-pub async fn list(console: Console, query: Query) -> Result<Page, Failure> {
+pub(crate) async fn list(console: Console, query: Query) -> Result<Page, Failure> {
     let form = html! {
         form.filter { (field(&query, "prefix", "Name starts with", "billing")) button.primary { "Filter" } }
     };
@@ -68,7 +68,7 @@ async fn find(console: &Console, query: &Query) -> Result<Markup, Failure> {
     })
 }
 
-pub async fn show(console: Console, query: Query) -> Result<Page, Failure> {
+pub(crate) async fn show(console: Console, query: Query) -> Result<Page, Failure> {
     let name = query.require("name")?;
     let request = v1::GetSubscriptionRequest { subscription: Some(name.into()) };
     let subscription = console.client.get_subscription(request).await?;

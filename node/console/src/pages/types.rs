@@ -9,7 +9,7 @@ use super::lag;
 use crate::html::{Page, Section, count, empty, link, pager, table};
 use crate::{Console, Failure, Query, limits};
 
-pub async fn list(console: Console, query: Query) -> Result<Page, Failure> {
+pub(crate) async fn list(console: Console, query: Query) -> Result<Page, Failure> {
     let request = v1::ListTypesRequest { page_token: query.text("page"), consistency: None };
     let page = console.client.list_types(request).await?;
     let calls: Vec<_> = page

@@ -89,7 +89,7 @@ impl Attempts {
 }
 
 /// Makes the planned changes until one fails. The status must already have the links of the plan.
-pub async fn apply(context: &Context, seen: &Observation) {
+pub(crate) async fn apply(context: &Context, seen: &Observation) {
     let (Some(plan), Some(address)) = (&seen.definitions, leader(seen)) else { return };
     let (store, begun) = (&seen.store, Instant::now());
     for change in &plan.changes {

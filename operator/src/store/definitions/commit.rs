@@ -13,7 +13,7 @@ use crate::subscription::outline;
 
 /// A sentence about the subscriptions that the store may still get. `None`: there are none, or the specification
 /// changes no retention rule and deletes no link.
-pub async fn awaited_subscriptions(
+pub(crate) async fn awaited_subscriptions(
     context: &Context,
     seen: &Observation,
 ) -> Result<Option<String>, Error> {

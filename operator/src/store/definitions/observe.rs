@@ -14,7 +14,7 @@ use crate::store::observe::{Error, Observation};
 use crate::store::plan::FEATURE_LEVEL_OF_DATA;
 
 /// Observes the definitions of a store; `None`, without any request, if the operator manages none.
-pub async fn observe(
+pub(crate) async fn observe(
     context: &Context,
     seen: &Observation,
     awaited: Option<String>,

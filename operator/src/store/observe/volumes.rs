@@ -34,7 +34,7 @@ const MESSAGE_CHARS_MAX: usize = 160;
 type Classes = BTreeMap<String, Option<StorageClass>>;
 
 /// The claims of a store, in the order of their ordinals.
-pub async fn claims(
+pub(crate) async fn claims(
     client: &Client,
     store: &EventStore,
     pods: &[PodView],

@@ -18,7 +18,7 @@ use crate::store::security;
 const NOTE_BYTES_MAX: usize = 1_024;
 
 /// Publishes the event for an action, if users need to know of it.
-pub async fn announce(context: &Context, store: &EventStore, action: &Action) {
+pub(crate) async fn announce(context: &Context, store: &EventStore, action: &Action) {
     let (reason, note) = match action {
         Action::Initialise { pod, cluster_id, .. } => {
             ("Initialised", format!("Pod {pod} is the first member of store {cluster_id}."))

@@ -42,7 +42,7 @@ const ANNOTATION_DIGEST: &str = "reckon.dev/security-digest";
 type UserSecrets = BTreeMap<String, Option<Stored>>;
 
 /// Brings the security objects of a store one step closer to its specification.
-pub async fn apply(context: &Context, seen: &Observation) -> Result<Report, Error> {
+pub(crate) async fn apply(context: &Context, seen: &Observation) -> Result<Report, Error> {
     let (client, store) = (&context.client, &seen.store);
     let name = store.name_any();
     let (ca_name, files_name) = (pods::authority_name(&name), Names::security(&name));
@@ -132,7 +132,10 @@ pub async fn apply(context: &Context, seen: &Observation) -> Result<Report, Erro
 
 /// Replaces only the cluster's signing keys in the policy of a paused store. With outdated keys, the nodes would refuse
 /// all new tokens of service accounts.
-pub async fn refresh_signing_keys(context: &Context, store: &EventStore) -> Result<(), Error> {
+pub(crate) async fn refresh_signing_keys(
+    context: &Context,
+    store: &EventStore,
+) -> Result<(), Error> {
     let (client, name) = (&context.client, Names::security(&store.name_any()));
     let mounted = with_action_name(SECURE, read_secret(client, store, &name).await)?;
     let Some(mounted) = mounted.filter(|it| is_controlled(&it.metadata, store)) else {
@@ -154,7 +157,10 @@ pub async fn refresh_signing_keys(context: &Context, store: &EventStore) -> Resu
 }
 
 /// Reports the first expiry among the certificates of a paused store that are due for renewal. Writes nothing.
-pub async fn check_expiry(client: &Client, seen: &Observation) -> Result<Option<Report>, Error> {
+pub(crate) async fn check_expiry(
+    client: &Client,
+    seen: &Observation,
+) -> Result<Option<Report>, Error> {
     let (store, name) = (&seen.store, seen.store.name_any());
     let Some(status) = &seen.observed.status.security else { return Ok(None) };
     let mut sources = vec![(Names::security(&name), files::of_node(&format!("{name}-0")))];

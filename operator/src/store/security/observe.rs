@@ -97,7 +97,10 @@ impl Seen {
 }
 
 /// Reads the Secret with the authority of a store.
-pub async fn read_authority(client: &Client, store: &EventStore) -> Result<Option<Stored>, Error> {
+pub(crate) async fn read_authority(
+    client: &Client,
+    store: &EventStore,
+) -> Result<Option<Stored>, Error> {
     read_secret(client, store, &pods::authority_name(&store.name_any())).await
 }
 
@@ -126,7 +129,7 @@ pub async fn read<K: Namespaced>(
 }
 
 /// Reads a Secret in the namespace of a store.
-pub async fn read_secret(
+pub(crate) async fn read_secret(
     client: &Client,
     store: &EventStore,
     name: &str,
@@ -142,7 +145,7 @@ pub fn annotation<'a>(object: &'a ObjectMeta, name: &str) -> Option<&'a str> {
 }
 
 /// Completes the input of the plan. `has_admin`: the name of the admin account belongs to the store.
-pub async fn observe(
+pub(crate) async fn observe(
     context: &Context,
     seen: &Observation,
     files: Files,

@@ -19,12 +19,12 @@ use crate::store::resources::{FIELD_MANAGER, LABEL_MANAGED_BY};
 
 /// Writes the `ConfigMap` in each namespace with a grant, and deletes it in the others. Returns the namespaces that may
 /// have it. A namespace that is missing or not managed must not stop the store, so the next reconcile repeats a failure.
-pub async fn publish(client: &Client, store: &EventStore, authorities: &str) -> Vec<String> {
+pub(crate) async fn publish(client: &Client, store: &EventStore, authorities: &str) -> Vec<String> {
     write_all(client, store, Some(authorities)).await
 }
 
 /// Deletes the `ConfigMap`s of a deleted store. One that stays has no secret, so a failure does not stop the deletion.
-pub async fn withdraw(client: &Client, store: &EventStore) {
+pub(crate) async fn withdraw(client: &Client, store: &EventStore) {
     write_all(client, store, None).await;
 }
 

@@ -173,7 +173,7 @@ impl Simulated {
             }
         }
         snapshot.stored = if resource == Resource::Store {
-            let seen = Box::pin(observe::observe(&self.stores, "shop", "orders")).await?;
+            let seen = observe::observe(&self.stores, "shop", "orders").await?;
             let certificates =
                 json!(self.server.list("/apis/cert-manager.io/v1/namespaces/shop/certificates"));
             let (definitions, retention) =

@@ -31,7 +31,7 @@ type NumberedLine = lines::NumberedLine<Read>;
 type ReadLine = lines::ReadLine<Read>;
 
 /// Appends the events of a file or of standard input, from a line on, and prints a summary.
-pub async fn run(
+pub(crate) async fn run(
     file: &str,
     from_line: u64,
     client: &Client,

@@ -63,7 +63,7 @@ impl Standby {
     }
 }
 
-pub async fn follow(
+pub(crate) async fn follow(
     client: &Client,
     request: v1::FollowBackupsRequest,
     output: &mut Output,

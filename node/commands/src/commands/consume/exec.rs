@@ -96,7 +96,7 @@ impl Exec {
 }
 
 /// Completes at SIGHUP, which does not reach the process groups of the commands. Under `nohup` it never completes.
-pub async fn wait_for_hangup() {
+pub(crate) async fn wait_for_hangup() {
     let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
     if is_hangup_fatal(&status)
         && let Ok(mut hangups) = signal(SignalKind::hangup())

@@ -36,7 +36,7 @@ impl Exported {
 /// Refuses to continue a file that ends with `tail`, unless it has each event that `selected` selects in these
 /// positions and no other one of the store, and the store has or had its last event. Returns a notice if that cannot
 /// be decided.
-pub async fn check_history(
+pub(crate) async fn check_history(
     client: &Client,
     selected: &v1::ReadAllRequest,
     tail: &[Exported],

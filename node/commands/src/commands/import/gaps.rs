@@ -23,7 +23,7 @@ pub fn gap_start(error: &Error, event: &v1::Event) -> Option<u64> {
 }
 
 /// Stores a placeholder for each version from `first` to the one before `event`. Returns a notice about `origin`.
-pub async fn fill_gap(
+pub(crate) async fn fill_gap(
     client: &Client,
     first: u64,
     event: &v1::Event,

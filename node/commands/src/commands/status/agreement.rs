@@ -35,7 +35,7 @@ impl Agreement {
 }
 
 /// Checks the members now, because one may have failed or returned since the last periodic report.
-pub async fn read_agreement(client: &Client, answers: &[Answer]) -> Agreement {
+pub(crate) async fn read_agreement(client: &Client, answers: &[Answer]) -> Agreement {
     client.leave_stalled(answers);
     let (checked, last, health) = tokio::join!(
         client.check_now(v1::CheckNowRequest::default()),

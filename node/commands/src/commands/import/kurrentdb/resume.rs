@@ -19,7 +19,7 @@ pub struct Common {
 }
 
 /// The last event of the store that the database still shows. `None`: the import begins with the first event.
-pub async fn last_common(
+pub(crate) async fn last_common(
     client: &Client,
     database: &mut Database,
 ) -> Result<Option<Common>, Failure> {
