@@ -136,6 +136,8 @@ impl Entries {
         let (mut low, mut high) = (0, self.len());
         while low < high {
             let middle = low.midpoint(high);
+            self.prefetch(low.midpoint(middle));
+            self.prefetch((middle + 1).midpoint(high));
             let (key, value) = self.entry(middle);
             if before(key, value) {
                 low = middle + 1;
@@ -144,6 +146,13 @@ impl Entries {
             }
         }
         low
+    }
+
+    /// Starts to load an entry into the processor's cache. A search mostly waits for memory, and these waits overlap.
+    fn prefetch(&self, slot: usize) {
+        if let Some(&start) = self.starts.get(slot) {
+            std::hint::black_box(self.bytes[start as usize]);
+        }
     }
 
     /// The slot of the entry with this key.
