@@ -118,11 +118,12 @@ impl Workload for Appends {
         });
         let request = |append| v1::AppendRequest { appends: vec![append], condition };
         let last_position = |appended: v1::AppendResponse| Some(appended.last_position);
+        // The future of a whole call is large. Without a box, each operation would copy it, also one over a stream.
         let appended = match pick(&self.ways, client) {
-            Way::Unary(client) => client.append(request(append)).await.map(last_position),
+            Way::Unary(client) => Box::pin(client.append(request(append))).await.map(last_position),
             Way::Batch(appender) => appender.append(request(append)).await.map(last_position),
-            Way::KurrentUnary(client) => client.append(append).await.map(|()| None),
-            Way::KurrentBatch(batch) => batch.append(append).await.map(|()| None),
+            Way::KurrentUnary(client) => Box::pin(client.append(append)).await.map(|()| None),
+            Way::KurrentBatch(batch) => Box::pin(batch.append(append)).await.map(|()| None),
         };
         let ended = appended.map(|position| {
             events.fetch_add(self.per_append, Ordering::Relaxed);
