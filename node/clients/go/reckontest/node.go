@@ -6,7 +6,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"net"
+	"math/rand/v2"
 	"net/http"
 	"os"
 	"os/exec"
@@ -22,6 +22,8 @@ const (
 	startAttempts = 10
 	startTimeout  = time.Minute
 	pollInterval  = 20 * time.Millisecond
+	// Below the ports of outgoing connections, which stay in use for a minute after their end.
+	portFirst, portEnd = 20_000, 30_000
 )
 
 // StartNode runs `reckon-node dev` with an empty store and further arguments until the test ends, and returns its URL.
@@ -39,12 +41,7 @@ func StartNode(t testing.TB, arguments ...string) string {
 }
 
 func start(t testing.TB, arguments []string) (string, error) {
-	probe, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
-	}
-	port, folder := probe.Addr().(*net.TCPAddr).Port, t.TempDir()
-	probe.Close()
+	port, folder := portFirst+rand.IntN(portEnd-portFirst), t.TempDir()
 	log, err := os.Create(filepath.Join(folder, "log"))
 	if err != nil {
 		return "", err

@@ -77,6 +77,8 @@ export const WARNINGS_REMEMBERED = 1_000;
 /** A node for tests gets other ports if its ports are in use. */
 export const NODE_START_ATTEMPTS = 10;
 export const NODE_START_TIMEOUT_MS = 60_000;
+/** Below the ports of outgoing connections, which stay in use for a minute after their end. */
+export const NODE_PORTS = { first: 20_000, end: 30_000 };
 export const NODE_POLL_MS = 20;
 /** How much of an invalid value an error shows. */
 export const SHOWN_CHARS_MAX = 120;

@@ -1,13 +1,13 @@
 import { spawn } from "node:child_process";
+import { randomInt } from "node:crypto";
 import { once } from "node:events";
 import { mkdtemp, open, readFile, rm } from "node:fs/promises";
 import { get } from "node:http";
-import { createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout } from "node:timers/promises";
 import { describe, ReckonError } from "../errors.js";
-import { ATTEMPT_MS_FIRST, NODE_POLL_MS, NODE_START_ATTEMPTS, NODE_START_TIMEOUT_MS } from "../limits.js";
+import { ATTEMPT_MS_FIRST, NODE_POLL_MS, NODE_PORTS, NODE_START_ATTEMPTS, NODE_START_TIMEOUT_MS } from "../limits.js";
 
 export interface TestNode {
   url: string;
@@ -22,7 +22,7 @@ export interface TestNode {
 export async function startNode(...args: string[]): Promise<TestNode> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await startAt(await findPort(), args);
+      return await startAt(randomInt(NODE_PORTS.first, NODE_PORTS.end), args);
     } catch (error) {
       if (attempt === NODE_START_ATTEMPTS || !describe(error).includes("in use")) throw error;
     }
@@ -68,14 +68,6 @@ async function startAt(port: number, args: string[]): Promise<TestNode> {
     await stop();
     throw error;
   }
-}
-
-async function findPort(): Promise<number> {
-  const probe = createServer().listen(0, "127.0.0.1");
-  await once(probe, "listening");
-  const { port } = probe.address() as AddressInfo;
-  await once(probe.close(), "close");
-  return port;
 }
 
 function isReady(port: number): Promise<boolean> {

@@ -75,6 +75,8 @@ WARNINGS_REMEMBERED = 1000
 # A node for tests gets other ports if its ports are in use.
 NODE_START_ATTEMPTS = 10
 NODE_START_TIMEOUT_S = 60.0
+# Below the ports of outgoing connections, which stay in use for a minute after their end.
+NODE_PORTS = range(20_000, 30_000)
 NODE_POLL_S = 0.02
 # The highest `max_in_flight` of a subscription.
 CONCURRENCY_MAX = 100_000

@@ -1,8 +1,8 @@
 """A store in a child process."""
 
 import os
+import secrets
 import shutil
-import socket
 import subprocess
 import time
 from collections.abc import Iterator
@@ -27,8 +27,8 @@ def start_node(*arguments: str) -> Iterator[str]:
     # The variables of the application must not configure the node.
     env = {name: value for name, value in os.environ.items() if not name.startswith(("RECKON_", "OTEL_"))}
     for _ in range(limits.NODE_START_ATTEMPTS):
-        with socket.create_server(("127.0.0.1", 0)) as probe:
-            port = probe.getsockname()[1]
+        # A test framework may give `random` the same seed in all its processes.
+        port = secrets.choice(limits.NODE_PORTS)
         with TemporaryDirectory(prefix="reckon-") as folder, (log := Path(folder, "log")).open("wb") as output:
             command = [program, "dev", "--port", str(port), "--data", f"{folder}/data"]
             command += ["--set", "protocols.kurrentdb_port=0", *arguments]
