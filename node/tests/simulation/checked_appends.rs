@@ -15,10 +15,10 @@ use uuid::Uuid;
 
 use crate::checks::Violation;
 use crate::client::{ATTEMPT, Client, data, type_of, with_timeout};
+use crate::clock::now;
 use crate::history::{Action, Expected, History, Outcome, Part, Seen};
 use crate::machine::random_id;
 use crate::run::Run;
-use crate::workload::now;
 
 const STREAMS: [&str; 2] = ["checked-0", "checked-1"];
 /// The number of the first client in the history.

@@ -22,7 +22,7 @@
 //! - `checked_appends` and `read_model` are further clients in a tenth of the seeds: `-- --only-further-clients`.
 //! - `last_phase` has slowness, a rollback, a second copy of a voter or cyclic cuts, in a tenth of the seeds:
 //!   `-- --only-last-phase`.
-//! - `history` records the requests and their outcomes, and `checks` verifies them.
+//! - `history` records the requests and their outcomes with the times of `clock`, and `checks` verifies them.
 
 mod arguments;
 mod batch;
@@ -30,6 +30,7 @@ mod bugs;
 mod checked_appends;
 mod checks;
 mod client;
+mod clock;
 mod data;
 mod delivery;
 mod ended_terms;
@@ -78,7 +79,8 @@ fn main() -> ExitCode {
     } else {
         Trial::test("seeds_pass_all_checks", move || batch::run(&arguments))
     };
-    let tests = [linearizable_tests::TESTS, known_tests::TESTS, arguments::TESTS].concat();
+    let tests =
+        [linearizable_tests::TESTS, known_tests::TESTS, clock::TESTS, arguments::TESTS].concat();
     let own = tests.into_iter().map(|(name, test)| {
         Trial::test(name, move || {
             test();

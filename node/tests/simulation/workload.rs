@@ -10,6 +10,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 
 use crate::client::Client;
+use crate::clock::now;
 use crate::history::{Action, Condition, Expected, Freshness, History, Outcome, Part};
 use crate::machine::random_id;
 use crate::trace::{self, Kind};
@@ -58,10 +59,6 @@ pub async fn run(
         memory.remember_answer(&action, &outcome);
         history.complete(place, now(), outcome, repeated);
     }
-}
-
-pub fn now() -> Duration {
-    turmoil::sim_elapsed().unwrap_or_default()
 }
 
 impl Memory {

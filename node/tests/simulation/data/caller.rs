@@ -8,8 +8,9 @@ use reckon_api::Reason;
 use reckon_node::engine::FeatureLevel;
 use tonic::{Code, Request, Response, Status};
 
-use super::{Data, Effect, now};
+use super::{Data, Effect};
 use crate::client::Client;
+use crate::clock::now;
 use crate::history::{Action, Outcome};
 
 /// The shortest and the longest pause before a request is repeated, milliseconds.

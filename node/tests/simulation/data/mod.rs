@@ -242,7 +242,3 @@ impl Data {
         self.state.borrow_mut().violations.insert((check, what));
     }
 }
-
-fn now() -> Duration {
-    turmoil::sim_elapsed().unwrap_or_default()
-}

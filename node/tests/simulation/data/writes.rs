@@ -9,7 +9,8 @@ use super::caller::{Caller, RETRY_MS};
 use super::events::{
     Content, EVENT_TYPE, IMPORTED_STREAM, KEPT_STREAM, PLAIN_STREAM, data_of, erasable_stream,
 };
-use super::{Effect, Stage, now};
+use super::{Effect, Stage};
+use crate::clock::now;
 use crate::history::{Action, Expected, Outcome, Part};
 
 impl Caller {

@@ -22,8 +22,9 @@ use v1::subscriptions_client::SubscriptionsClient;
 
 use super::ledger::{Checkpoint, Delivered, Ledger, Note, Settlement};
 use super::plan::{ConsumerPlan, SubscriptionPlan};
-use super::{SharedState, SubscriptionRun, now};
+use super::{SharedState, SubscriptionRun};
 use crate::client::seen;
+use crate::clock::now;
 use crate::network::SimulatedDial;
 use crate::trace::{self, Kind};
 

@@ -13,8 +13,9 @@ use v1::subscriptions_client::SubscriptionsClient;
 
 use super::ledger::FollowerNote as Note;
 use super::plan::Choice;
-use super::{FollowerRun, SharedState, keeper, now};
+use super::{FollowerRun, SharedState, keeper};
 use crate::client::seen;
+use crate::clock::now;
 use crate::network::SimulatedDial;
 use crate::trace::{self, Kind};
 

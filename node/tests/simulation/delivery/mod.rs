@@ -241,7 +241,3 @@ impl Deliveries {
         stages.filter(|stage| !stage.is_empty()).collect()
     }
 }
-
-fn now() -> std::time::Duration {
-    turmoil::sim_elapsed().unwrap_or_default()
-}

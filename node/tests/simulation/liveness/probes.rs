@@ -19,6 +19,7 @@ use v1::links_client::LinksClient;
 use v1::subscriptions_client::SubscriptionsClient;
 
 use crate::client::{Answer, send};
+use crate::clock::now;
 use crate::delivery::plan::Choice;
 use crate::history::{Action, Expected, Freshness, History, Outcome, Part};
 use crate::machine::random_id;
@@ -271,8 +272,4 @@ async fn create_source(probe: &Probe, subscription: &str) -> anyhow::Result<()> 
         timeout(ATTEMPT, LinksClient::new(probe.connect()).create(request)).await??;
     }
     Ok(())
-}
-
-fn now() -> Duration {
-    turmoil::sim_elapsed().unwrap_or_default()
 }
