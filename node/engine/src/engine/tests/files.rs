@@ -131,7 +131,8 @@ fn replacement_of_files_ends_a_reclaim() {
     tested.delete("b");
     seal(&mut tested, &store);
     let mut compaction = begin_reclaim(&store, Share::Any);
-    while !matches!(compaction.next_step(&store, ALLOWED).unwrap(), Some(Step::Reclaim(_))) {}
+    let mut steps = std::iter::from_fn(|| compaction.next_step(&store, ALLOWED).unwrap());
+    assert!(steps.any(|step| matches!(step, Step::Reclaim(_))));
     store.replace_files(&store.checkpoint().unwrap(), || ()).unwrap();
     assert!(compaction.next_step(&store, ALLOWED).unwrap().is_none());
 }
