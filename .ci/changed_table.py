@@ -49,6 +49,7 @@ ROWS = {
     "node/services/grpc-data/": "quick:grpc-data calls aggregates causation consumers readers snapshots data::transfer",
     "node/services/kurrentdb/": "quick:kurrentdb kurrentdb",
     "node/services/kurrentdb-api/": "generated quick:kurrentdb-api kurrentdb",
+    "node/services/multiplexer/": "quick:multiplexer multiplexer seeds security::tokens",
     "node/services/requests/": "quick:requests calls failover security::rights three_nodes",
     "node/services/wire/": "quick:wire calls",
     "node/tests/shared_store/": "quick:node calls",

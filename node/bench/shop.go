@@ -57,7 +57,8 @@ func main() {
 		data[index] = createData()
 	}
 	for range *connections {
-		stores = append(stores, must(reckon.Connect("reckon://"+*node+"?"+*parameters, grpc.WithContextDialer(dial))))
+		url := "reckon://" + *node + "?" + *parameters
+		stores = append(stores, must(reckon.Connect(url, grpc.WithContextDialer(dial), reckon.WithMultiplexing(nil))))
 	}
 	if *journalFile != "" {
 		journal = log.New(must(os.Create(*journalFile)), "", 0)

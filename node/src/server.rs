@@ -13,6 +13,7 @@ pub use reckon_grpc_data::Options as DataOptions;
 use reckon_health::Health;
 use reckon_health::settings::Settings;
 use reckon_member::node::Node;
+use reckon_multiplexer::MultiplexerService;
 use reckon_requests::callers::Callers;
 use reckon_requests::guard::Guard;
 use reckon_requests::pipeline::{self, Pipeline};
@@ -152,6 +153,7 @@ fn routes(node: &Node, metrics: &Metrics, options: Options) -> ClientRoutes {
     let pipeline = &Pipeline::new(node, metrics, &options.requests);
     let mut routes = ClientRoutes::new(guard, node.clone(), metrics.clone());
     let data = reckon_grpc_data::add_services(&mut routes, pipeline, options.data);
+    MultiplexerService::new(pipeline, data.streams.clone()).add_to(&mut routes);
     reckon_kurrentdb::add_services(&mut routes, pipeline, &data, options.kurrentdb);
     reckon_grpc_admin::add_services(
         &mut routes,

@@ -12361,6 +12361,411 @@ pub mod health_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
+/// At most 1 MiB and 1,024 items. The first request may be empty: its answer shows that the call passes all proxies in
+/// both directions.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MultiplexRequest {
+    /// The items of a call have the numbers 0, 1, 2 and so on, across its requests.
+    #[prost(message, repeated, tag = "1")]
+    pub items: ::prost::alloc::vec::Vec<MultiplexedItem>,
+}
+/// Requests and results are encoded separately, so that an invalid one affects no other item.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MultiplexedItem {
+    /// Like the header `grpc-timeout`, in milliseconds. 0: the server's default.
+    #[prost(uint32, tag = "3")]
+    pub timeout_ms: u32,
+    /// Like the header `traceparent`. Empty: none.
+    #[prost(string, tag = "4")]
+    pub traceparent: ::prost::alloc::string::String,
+    #[prost(oneof = "multiplexed_item::Request", tags = "1, 2")]
+    pub request: ::core::option::Option<multiplexed_item::Request>,
+}
+/// Nested message and enum types in `MultiplexedItem`.
+pub mod multiplexed_item {
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Request {
+        /// An `AppendRequest`.
+        #[prost(bytes, tag = "1")]
+        Append(::prost::bytes::Bytes),
+        /// A `ReadRequest`.
+        #[prost(bytes, tag = "2")]
+        Read(::prost::bytes::Bytes),
+    }
+}
+/// The first response has no answers, and follows the first request.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct MultiplexResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub answers: ::prost::alloc::vec::Vec<MultiplexedAnswer>,
+    /// Like the header `reckon-leader` in the answer to `Append`. Empty: this response names no leader.
+    #[prost(string, tag = "2")]
+    pub leader: ::prost::alloc::string::String,
+    /// The node executes no item with this number or a higher one, for example because it stops or the token has expired.
+    /// Send those items as single calls. The node answers all earlier items, and then ends the call with the cause.
+    #[prost(uint64, optional, tag = "3")]
+    pub declined_from: ::core::option::Option<u64>,
+    /// Only in the first response: the call has the header `traceparent`, so a tracer would add one to single calls too.
+    #[prost(bool, tag = "4")]
+    pub traced: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct MultiplexedAnswer {
+    /// The number of the item.
+    #[prost(uint64, tag = "1")]
+    pub number: u64,
+    /// Absent: the node has declined the item, and it has had no effect. Send it as a single call. The node declines
+    /// unknown methods, and requests or events of more than 64 KiB.
+    #[prost(oneof = "multiplexed_answer::Outcome", tags = "2, 3")]
+    pub outcome: ::core::option::Option<multiplexed_answer::Outcome>,
+}
+/// Nested message and enum types in `MultiplexedAnswer`.
+pub mod multiplexed_answer {
+    /// Absent: the node has declined the item, and it has had no effect. Send it as a single call. The node declines
+    /// unknown methods, and requests or events of more than 64 KiB.
+    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    pub enum Outcome {
+        /// An `AppendResponse` for an append, and a `ShortRead` for a read.
+        #[prost(bytes, tag = "2")]
+        Result(::prost::bytes::Bytes),
+        #[prost(message, tag = "3")]
+        Failed(super::Failure),
+    }
+}
+/// The complete answer to a `ReadRequest`.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ShortRead {
+    #[prost(message, optional, tag = "1")]
+    pub header: ::core::option::Option<ReadHeader>,
+    /// Only the first event has `stream_id`. An empty `data_content_type` or `metadata_content_type` stands for that of the
+    /// previous event.
+    #[prost(message, optional, tag = "2")]
+    pub events: ::core::option::Option<EventBatch>,
+}
+/// Generated client implementations.
+pub mod multiplexer_client {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    use tonic::codegen::http::Uri;
+    /// Carries many short requests over one call, because a call costs more than a short read or an append. The packages
+    /// and the Rust client use it by themselves. Nodes before version 0.2.5 do not have it.
+    #[derive(Debug, Clone)]
+    pub struct MultiplexerClient<T> {
+        inner: tonic::client::Grpc<T>,
+    }
+    impl MultiplexerClient<tonic::transport::Channel> {
+        /// Attempt to create a new client by connecting to a given endpoint.
+        pub async fn connect<D>(dst: D) -> Result<Self, tonic::transport::Error>
+        where
+            D: TryInto<tonic::transport::Endpoint>,
+            D::Error: Into<StdError>,
+        {
+            let conn = tonic::transport::Endpoint::new(dst)?.connect().await?;
+            Ok(Self::new(conn))
+        }
+    }
+    impl<T> MultiplexerClient<T>
+    where
+        T: tonic::client::GrpcService<tonic::body::Body>,
+        T::Error: Into<StdError>,
+        T::ResponseBody: Body<Data = Bytes> + std::marker::Send + 'static,
+        <T::ResponseBody as Body>::Error: Into<StdError> + std::marker::Send,
+    {
+        pub fn new(inner: T) -> Self {
+            let inner = tonic::client::Grpc::new(inner);
+            Self { inner }
+        }
+        pub fn with_origin(inner: T, origin: Uri) -> Self {
+            let inner = tonic::client::Grpc::with_origin(inner, origin);
+            Self { inner }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> MultiplexerClient<InterceptedService<T, F>>
+        where
+            F: tonic::service::Interceptor,
+            T::ResponseBody: Default,
+            T: tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+                Response = http::Response<
+                    <T as tonic::client::GrpcService<tonic::body::Body>>::ResponseBody,
+                >,
+            >,
+            <T as tonic::codegen::Service<
+                http::Request<tonic::body::Body>,
+            >>::Error: Into<StdError> + std::marker::Send + std::marker::Sync,
+        {
+            MultiplexerClient::new(InterceptedService::new(inner, interceptor))
+        }
+        /// Compress requests with the given encoding.
+        ///
+        /// This requires the server to support it otherwise it might respond with an
+        /// error.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.send_compressed(encoding);
+            self
+        }
+        /// Enable decompressing responses.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.inner = self.inner.accept_compressed(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_decoding_message_size(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.inner = self.inner.max_encoding_message_size(limit);
+            self
+        }
+        /// Executes each item like a single call of its method, with the same rights, limits and refusals. Items run
+        /// concurrently and are answered in any order. If the call breaks, the outcome of the unanswered appends is unknown:
+        /// retry them with the same event ids.
+        pub async fn multiplex(
+            &mut self,
+            request: impl tonic::IntoStreamingRequest<Message = super::MultiplexRequest>,
+        ) -> std::result::Result<
+            tonic::Response<tonic::codec::Streaming<super::MultiplexResponse>>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = crate::calls::codec::WireCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/reckon.v1.Multiplexer/Multiplex",
+            );
+            let mut req = request.into_streaming_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("reckon.v1.Multiplexer", "Multiplex"));
+            self.inner.streaming(req, path, codec).await
+        }
+    }
+}
+/// Generated server implementations.
+pub mod multiplexer_server {
+    #![allow(
+        unused_variables,
+        dead_code,
+        missing_docs,
+        clippy::wildcard_imports,
+        clippy::let_unit_value,
+        clippy::double_must_use,
+    )]
+    use tonic::codegen::*;
+    /// Generated trait containing gRPC methods that should be implemented for use with MultiplexerServer.
+    #[async_trait]
+    pub trait Multiplexer: std::marker::Send + std::marker::Sync + 'static {
+        /// Server streaming response type for the Multiplex method.
+        type MultiplexStream: tonic::codegen::tokio_stream::Stream<
+                Item = std::result::Result<super::MultiplexResponse, tonic::Status>,
+            >
+            + std::marker::Send
+            + 'static;
+        /// Executes each item like a single call of its method, with the same rights, limits and refusals. Items run
+        /// concurrently and are answered in any order. If the call breaks, the outcome of the unanswered appends is unknown:
+        /// retry them with the same event ids.
+        async fn multiplex(
+            &self,
+            request: tonic::Request<tonic::Streaming<super::MultiplexRequest>>,
+        ) -> std::result::Result<tonic::Response<Self::MultiplexStream>, tonic::Status>;
+    }
+    /// Carries many short requests over one call, because a call costs more than a short read or an append. The packages
+    /// and the Rust client use it by themselves. Nodes before version 0.2.5 do not have it.
+    #[derive(Debug)]
+    pub struct MultiplexerServer<T> {
+        inner: Arc<T>,
+        accept_compression_encodings: EnabledCompressionEncodings,
+        send_compression_encodings: EnabledCompressionEncodings,
+        max_decoding_message_size: Option<usize>,
+        max_encoding_message_size: Option<usize>,
+    }
+    impl<T> MultiplexerServer<T> {
+        pub fn new(inner: T) -> Self {
+            Self::from_arc(Arc::new(inner))
+        }
+        pub fn from_arc(inner: Arc<T>) -> Self {
+            Self {
+                inner,
+                accept_compression_encodings: Default::default(),
+                send_compression_encodings: Default::default(),
+                max_decoding_message_size: None,
+                max_encoding_message_size: None,
+            }
+        }
+        pub fn with_interceptor<F>(
+            inner: T,
+            interceptor: F,
+        ) -> InterceptedService<Self, F>
+        where
+            F: tonic::service::Interceptor,
+        {
+            InterceptedService::new(Self::new(inner), interceptor)
+        }
+        /// Enable decompressing requests with the given encoding.
+        #[must_use]
+        pub fn accept_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.accept_compression_encodings.enable(encoding);
+            self
+        }
+        /// Compress responses with the given encoding, if the client supports it.
+        #[must_use]
+        pub fn send_compressed(mut self, encoding: CompressionEncoding) -> Self {
+            self.send_compression_encodings.enable(encoding);
+            self
+        }
+        /// Limits the maximum size of a decoded message.
+        ///
+        /// Default: `4MB`
+        #[must_use]
+        pub fn max_decoding_message_size(mut self, limit: usize) -> Self {
+            self.max_decoding_message_size = Some(limit);
+            self
+        }
+        /// Limits the maximum size of an encoded message.
+        ///
+        /// Default: `usize::MAX`
+        #[must_use]
+        pub fn max_encoding_message_size(mut self, limit: usize) -> Self {
+            self.max_encoding_message_size = Some(limit);
+            self
+        }
+    }
+    impl<T, B> tonic::codegen::Service<http::Request<B>> for MultiplexerServer<T>
+    where
+        T: Multiplexer,
+        B: Body + std::marker::Send + 'static,
+        B::Error: Into<StdError> + std::marker::Send + 'static,
+    {
+        type Response = http::Response<tonic::body::Body>;
+        type Error = std::convert::Infallible;
+        type Future = BoxFuture<Self::Response, Self::Error>;
+        fn poll_ready(
+            &mut self,
+            _cx: &mut Context<'_>,
+        ) -> Poll<std::result::Result<(), Self::Error>> {
+            Poll::Ready(Ok(()))
+        }
+        fn call(&mut self, req: http::Request<B>) -> Self::Future {
+            let settings = crate::calls::server::Settings {
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            };
+            let req = req.map(crate::calls::server::erase_body);
+            match req.uri().path() {
+                "/reckon.v1.Multiplexer/Multiplex" => {
+                    #[allow(non_camel_case_types)]
+                    struct MultiplexSvc<T: Multiplexer>(pub Arc<T>);
+                    impl<
+                        T: Multiplexer,
+                    > tonic::server::StreamingService<super::MultiplexRequest>
+                    for MultiplexSvc<T> {
+                        type Response = super::MultiplexResponse;
+                        type ResponseStream = T::MultiplexStream;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::ResponseStream>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<
+                                tonic::Streaming<super::MultiplexRequest>,
+                            >,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Multiplexer>::multiplex(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = MultiplexSvc(inner);
+                        let codec = crate::calls::codec::WireCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.streaming(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                _ => {
+                    Box::pin(async move {
+                        let mut response = http::Response::new(
+                            tonic::body::Body::default(),
+                        );
+                        let headers = response.headers_mut();
+                        headers
+                            .insert(
+                                tonic::Status::GRPC_STATUS,
+                                (tonic::Code::Unimplemented as i32).into(),
+                            );
+                        headers
+                            .insert(
+                                http::header::CONTENT_TYPE,
+                                tonic::metadata::GRPC_CONTENT_TYPE,
+                            );
+                        Ok(response)
+                    })
+                }
+            }
+        }
+    }
+    impl<T> Clone for MultiplexerServer<T> {
+        fn clone(&self) -> Self {
+            let inner = self.inner.clone();
+            Self {
+                inner,
+                accept_compression_encodings: self.accept_compression_encodings,
+                send_compression_encodings: self.send_compression_encodings,
+                max_decoding_message_size: self.max_decoding_message_size,
+                max_encoding_message_size: self.max_encoding_message_size,
+            }
+        }
+    }
+    /// Generated gRPC service name
+    pub const SERVICE_NAME: &str = "reckon.v1.Multiplexer";
+    impl<T> tonic::server::NamedService for MultiplexerServer<T> {
+        const NAME: &'static str = SERVICE_NAME;
+    }
+}
 /// Identifies the store, the sender and the receiver of a request.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Envelope {

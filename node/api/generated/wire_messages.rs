@@ -182,6 +182,8 @@ crate::wire_messages! {
     MembershipResponse,
     MemoryStatsRequest,
     MemoryStatsResponse,
+    MultiplexRequest,
+    MultiplexResponse,
     OverviewRequest,
     OverviewResponse,
     PlanRestoreRequest,

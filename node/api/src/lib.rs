@@ -21,6 +21,7 @@ mod reason;
 mod schedule;
 pub mod selector;
 #[doc(hidden)]
+mod short_read;
 pub mod snapshot_record;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -220,6 +220,13 @@ pub const READ_IN_PLACE_BYTES_MAX: usize = 256 << 10;
 /// How long such a read waits for apply before it is passed to another thread. Most groups are applied in less time.
 pub const READ_IN_PLACE_LOCK_WAIT: Duration = Duration::from_micros(300);
 
+/// Memory of the cached records of one stream, in bytes. Each addition copies them. Further records use the cache of
+/// blocks.
+pub const CACHED_STREAM_BYTES_MAX: usize = 64 << 10;
+
+/// A paced seal or merge syncs its file after this many bytes, so that a sync of the log never waits behind more.
+pub const PACED_SYNC_BYTES: u64 = 2 << 20;
+
 /// How long a thread waits for the engine before it passes on its other duties. Most reads hold the lock for less time.
 pub const HAND_OVER_LOCK_WAIT: Duration = Duration::from_millis(5);
 

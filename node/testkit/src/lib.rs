@@ -7,6 +7,7 @@ mod fault_proxy;
 mod folders;
 pub mod generated;
 mod lived;
+pub mod multiplexed_call;
 mod node_process;
 mod ports;
 mod postgres_server;

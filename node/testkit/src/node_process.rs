@@ -16,6 +16,8 @@ use reckon_api::v1::streams_client::StreamsClient;
 use reckon_api::v1::subscriptions_client::SubscriptionsClient;
 use reckon_engine::engine::FeatureLevel;
 use rustix::process::{WaitId, WaitIdOptions, waitid};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
 
 use crate::ports::Ports;
@@ -247,6 +249,23 @@ impl NodeProcess {
             (level == FeatureLevel::NEWEST.number()).then_some(())
         })
         .await;
+    }
+
+    /// The HTTP answer with its metrics.
+    pub async fn metrics(&self) -> String {
+        let mut stream = TcpStream::connect(("127.0.0.1", self.http)).await.unwrap();
+        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.unwrap();
+        let mut text = String::new();
+        stream.read_to_string(&mut text).await.unwrap();
+        text
+    }
+
+    /// The number of reads and appends that it has executed as items of multiplexed calls.
+    pub async fn multiplexed_items(&self) -> u64 {
+        let metrics = self.metrics().await;
+        let name = "reckon_multiplexed_items_total{outcome=\"executed\"";
+        let line = metrics.lines().find(|line| line.starts_with(name)).unwrap();
+        line.rsplit_once(' ').unwrap().1.parse().unwrap()
     }
 
     /// Writes a checkpoint, and waits until it is complete.

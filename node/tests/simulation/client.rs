@@ -9,6 +9,7 @@ use rand::RngExt as _;
 use rand::rngs::StdRng;
 use reckon_api::{Reason, v1};
 use reckon_node::engine::archives::JOURNAL_STREAM;
+use reckon_testkit::multiplexed_call::MultiplexedCall;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status, Streaming};
 use tonic_types::StatusExt as _;
@@ -20,6 +21,7 @@ use crate::data::events::{self, Content};
 use crate::history::{
     Action, Condition, Expected, Freshness, Notice, Outcome, ParkedAt, Part, Removal, Seen,
 };
+use crate::multiplexed;
 use crate::network::SimulatedDial;
 
 /// The timeout of one attempt.
@@ -34,6 +36,8 @@ const RETRY_MS_MAX: u64 = 400;
 pub struct Client {
     dial: SimulatedDial,
     channels: BTreeMap<String, Channel>,
+    /// The open multiplexed call to each node.
+    calls: BTreeMap<String, Option<MultiplexedCall>>,
     pub nodes: Vec<String>,
     pub rng: StdRng,
 }
@@ -50,15 +54,37 @@ impl Client {
     /// A client on a simulated host.
     pub fn new(host: &str, nodes: Vec<String>, rng: StdRng) -> Self {
         let dial = SimulatedDial::new(host);
-        Self { dial, channels: BTreeMap::new(), nodes, rng }
+        Self { dial, channels: BTreeMap::new(), calls: BTreeMap::new(), nodes, rng }
     }
 
     /// A channel to a random node.
     pub fn choose_node(&mut self) -> Channel {
-        let node = self.nodes[self.rng.random_range(0..self.nodes.len())].clone();
+        let node = self.random_node();
+        self.channel_to(node)
+    }
+
+    fn random_node(&mut self) -> String {
+        self.nodes[self.rng.random_range(0..self.nodes.len())].clone()
+    }
+
+    fn channel_to(&mut self, node: String) -> Channel {
         let dial = &self.dial;
-        let channel = self.channels.entry(node).or_insert_with_key(|node| dial.client_port(node));
-        channel.clone()
+        self.channels.entry(node).or_insert_with_key(|node| dial.client_port(node)).clone()
+    }
+
+    /// Makes one attempt on a random node, as an item or as a single call.
+    async fn attempt(&mut self, action: &Action) -> Answer {
+        let node = self.random_node();
+        let channel = self.channel_to(node.clone());
+        if self.rng.random_bool(0.5) {
+            return Box::pin(multiplexed::send(
+                self.calls.entry(node).or_default(),
+                channel,
+                action,
+            ))
+            .await;
+        }
+        send(channel, action).await
     }
 
     /// Sends the request, with retries on any node. Returns the outcome, and whether attempts before the last one may
@@ -74,8 +100,7 @@ impl Client {
                 let pause = self.rng.random_range(1..=RETRY_MS_MAX);
                 tokio::time::sleep(Duration::from_millis(pause)).await;
             }
-            let channel = self.choose_node();
-            let answer = match tokio::time::timeout(ATTEMPT, send(channel, action)).await {
+            let answer = match tokio::time::timeout(ATTEMPT, self.attempt(action)).await {
                 Ok(answer) => answer,
                 Err(_elapsed) => Answer::Retry(true),
             };
@@ -112,15 +137,7 @@ pub async fn send(channel: Channel, action: &Action) -> Answer {
     let answered = match action {
         Action::Append { parts, condition } => {
             let request = append_request(parts, condition.as_ref());
-            client.append(with_timeout(request)).await.map(|answer| {
-                let answer = answer.into_inner();
-                Outcome::Appended {
-                    first: answer.first_position,
-                    last: answer.last_position,
-                    last_versions: answer.streams.iter().map(|part| part.last_version).collect(),
-                    epoch_us: answer.epoch_us,
-                }
-            })
+            client.append(with_timeout(request)).await.map(|answer| appended(answer.get_ref()))
         }
         Action::Delete { stream, expected } => {
             let request = v1::DeleteRequest {
@@ -153,12 +170,7 @@ pub async fn send(channel: Channel, action: &Action) -> Answer {
         }
         Action::Scavenge { .. } => unreachable!("sent above"),
         Action::ReadStream { stream, freshness } => {
-            let request = v1::ReadRequest {
-                stream_id: stream.clone(),
-                consistency: Some(consistency(*freshness)),
-                ..v1::ReadRequest::default()
-            };
-            match client.read(with_timeout(request)).await {
+            match client.read(with_timeout(read_request(stream, *freshness))).await {
                 Ok(answer) => read_stream(answer.into_inner()).await,
                 Err(status) => Err(status),
             }
@@ -176,6 +188,23 @@ pub async fn send(channel: Channel, action: &Action) -> Answer {
         }
     };
     answered.map_or_else(|status| refused(&status), Answer::Certain)
+}
+
+pub fn appended(answer: &v1::AppendResponse) -> Outcome {
+    Outcome::Appended {
+        first: answer.first_position,
+        last: answer.last_position,
+        last_versions: answer.streams.iter().map(|part| part.last_version).collect(),
+        epoch_us: answer.epoch_us,
+    }
+}
+
+pub fn read_request(stream: &str, freshness: Freshness) -> v1::ReadRequest {
+    v1::ReadRequest {
+        stream_id: stream.to_owned(),
+        consistency: Some(consistency(freshness)),
+        ..v1::ReadRequest::default()
+    }
 }
 
 async fn scavenge(channel: Channel, stream: &str, before: u64) -> Result<Outcome, Status> {
@@ -198,7 +227,7 @@ pub fn with_timeout<T>(message: T) -> Request<T> {
 }
 
 /// Decides whether a refusal is the certain outcome or the request must be retried.
-fn refused(status: &Status) -> Answer {
+pub fn refused(status: &Status) -> Answer {
     tracing::debug!(status = status.message(), "an attempt failed");
     let Some(reason) = Reason::of(status) else { return Answer::Retry(true) };
     match reason {
@@ -231,16 +260,23 @@ async fn read_stream(mut pages: Streaming<v1::ReadResponse>) -> Result<Outcome, 
     while let Some(message) = pages.message().await? {
         match message.message {
             Some(Message::Header(seen)) => header = Some(seen),
-            Some(Message::Events(batch)) => events.extend(batch.events.iter().map(seen)),
+            Some(Message::Events(batch)) => events.extend(batch.events),
             None => {}
         }
     }
+    stream_outcome(header, &events)
+}
+
+pub fn stream_outcome(
+    header: Option<v1::ReadHeader>,
+    events: &[v1::Event],
+) -> Result<Outcome, Status> {
     let header = header.ok_or_else(|| Status::unknown("the answer has no header"))?;
     Ok(Outcome::Stream {
         first: header.first_version,
         last: header.last_version,
         next_position: header.next_position,
-        events,
+        events: events.iter().map(seen).collect(),
     })
 }
 
@@ -262,7 +298,7 @@ pub async fn read_all(mut pages: Streaming<v1::ReadAllResponse>) -> Result<Outco
 /// The event types of the workload.
 pub const EVENT_TYPES: [&str; 2] = ["Happened", "Changed"];
 
-fn append_request(parts: &[Part], condition: Option<&Condition>) -> v1::AppendRequest {
+pub fn append_request(parts: &[Part], condition: Option<&Condition>) -> v1::AppendRequest {
     let appends = parts.iter().map(|part| v1::StreamAppend {
         stream_id: part.stream.clone(),
         expectation: expectation(part.expected),

@@ -11,7 +11,8 @@
 //! - `world` replaces the clock and the randomness of the process.
 //! - `run` steps the simulation.
 //! - `machine` is a node with its volume, and `network` connects the machines, with the `losses` of calls.
-//! - `operator`, `client`, `workload`, `snapshots` and `retention` send requests. `delivery` receives events.
+//! - `operator`, `client`, `workload`, `snapshots` and `retention` send requests, half of the appends and reads of
+//!   streams by `multiplexed`. `delivery` receives events.
 //! - `data` uses and checks links, schemas, archives, erasure and imports, in a third of the seeds. `-- --only-data`
 //!   runs only those.
 //! - `nemesis` injects the faults of `faults`. `wrong_folder` damages a log or restores a copy.
@@ -42,6 +43,7 @@ mod liveness;
 mod log_disk;
 mod losses;
 mod machine;
+mod multiplexed;
 mod nemesis;
 mod network;
 mod one;

@@ -17,6 +17,7 @@ use super::client::not_ready;
 use super::codec::{Decode, Messages, Outgoing, WireCodec};
 use crate::connect::limits::ANSWER_BYTES_MAX;
 use crate::erased::{Erased, ErasedAnswer};
+use crate::v1::multiplexed_item;
 
 /// gRPC puts a flag for compression and a length before each message.
 const PREFIX_BYTES: usize = 5;
@@ -48,6 +49,17 @@ impl EncodedCall {
     /// The size of the encoded request.
     pub const fn request_bytes(&self) -> usize {
         self.body.len() - PREFIX_BYTES
+    }
+
+    /// The request as the item of a multiplexed call, if its method can be one.
+    pub(crate) fn as_item(&self) -> Option<multiplexed_item::Request> {
+        let is_append = self.path == "/reckon.v1.Streams/Append";
+        is_append.then(|| multiplexed_item::Request::Append(self.body.slice(PREFIX_BYTES..)))
+    }
+
+    /// Decodes the [`UnaryRequest::Answer`].
+    pub(crate) fn decode(&self, answer: Bytes) -> Result<Erased, Status> {
+        (self.decode)(answer)
     }
 
     /// Sends the call once, with the metadata of `request`. The result holds the [`UnaryRequest::Answer`].

@@ -103,8 +103,20 @@ impl Client {
             AttemptTimeout::Long | AttemptTimeout::WhileAdvancing => options.deadline,
         };
         Box::pin(self.until_answered_each(attempt_timeout, move |target, timeout| {
-            let answer = call.clone().send(target.channel, timed((), timeout));
-            async move { within(&target.address, timeout, answer).await }
+            let call = call.clone();
+            async move {
+                let began = Instant::now();
+                if let (Some(multiplexer), Some(item)) = (&self.multiplexer, call.as_item())
+                    && let Some(result) = multiplexer.exchange(&target, item, timeout).await?
+                {
+                    return call
+                        .decode(result)
+                        .map_err(|it| Error::of_status(&target.address, &it));
+                }
+                let timeout = timeout.saturating_sub(began.elapsed());
+                within(&target.address, timeout, call.send(target.channel, timed((), timeout)))
+                    .await
+            }
         }))
     }
 

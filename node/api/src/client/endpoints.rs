@@ -101,6 +101,12 @@ pub(super) struct Target {
     made: u64,
 }
 
+impl Target {
+    pub(super) fn has_channel_of(&self, other: &Self) -> bool {
+        self.made == other.made && self.address == other.address
+    }
+}
+
 impl Endpoints {
     /// Creates the endpoints without connecting. With a tunnel, all connections go through it.
     pub(super) fn new(

@@ -38,6 +38,7 @@ mod links;
 mod log_level;
 mod membership;
 mod memory;
+mod multiplexer;
 mod node;
 mod notices;
 mod options;
@@ -80,6 +81,7 @@ use std::sync::Arc;
 
 use decide::Comparisons;
 use endpoints::Endpoints;
+use multiplexer::Multiplexer;
 use notices::Notices;
 use tonic::{Code, Response};
 
@@ -99,6 +101,8 @@ use crate::v1::subscriptions_client::SubscriptionsClient;
 #[derive(Debug, Clone)]
 pub struct Client {
     shared: Arc<Shared>,
+    /// `None`: each request has its own call.
+    multiplexer: Option<Arc<Multiplexer>>,
 }
 
 #[derive(Debug)]
@@ -144,13 +148,21 @@ impl Client {
         credentials: Credentials,
     ) -> Result<Self, OptionsError> {
         let endpoints = Arc::new(Endpoints::new(&options, tunnel, credentials)?);
+        let multiplexer = Some(Arc::new(Multiplexer::new(options.deadline)));
         let shared = Shared {
             options,
             endpoints,
             notices: Notices::default(),
             comparisons: Comparisons::default(),
         };
-        Ok(Self { shared: Arc::new(shared) })
+        Ok(Self { shared: Arc::new(shared), multiplexer })
+    }
+
+    /// Returns a client that makes one call for each request. Otherwise, the short reads and appends of a busy client
+    /// share a multiplexed call.
+    #[must_use]
+    pub fn without_multiplexing(self) -> Self {
+        Self { multiplexer: None, ..self }
     }
 
     /// The options of this client.

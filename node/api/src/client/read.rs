@@ -7,10 +7,13 @@
 use std::pin::Pin;
 use std::sync::MutexGuard;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
 use futures::{Stream, StreamExt as _};
+use prost::Message as _;
+use tokio::time::Instant;
 use tonic::{Request, Streaming};
 
 use super::call::{read_request, within};
@@ -19,7 +22,7 @@ use super::endpoints::Target;
 use super::error::Error;
 use super::unreported::{Reports, Unreported};
 use super::{Client, streams};
-use crate::v1::{self, consistency, read_all_response, read_from, read_response};
+use crate::v1::{self, consistency, multiplexed_item, read_all_response, read_from, read_response};
 
 impl Client {
     /// Reads one stream. Returns when the header has arrived.
@@ -75,6 +78,14 @@ impl Client {
         self.until_answered(|target, timeout| {
             let request = request.clone();
             async move {
+                let began = Instant::now();
+                if resumed_since.is_none()
+                    && let Some((header, batch)) =
+                        request.read_short(self, &target, timeout).await?
+                {
+                    return Ok((header, OpenCall { target, messages: Messages::Whole(batch) }));
+                }
+                let timeout = timeout.saturating_sub(began.elapsed());
                 let opened = async {
                     // The request has no deadline, because it would apply to the whole stream.
                     let mut messages =
@@ -85,7 +96,10 @@ impl Client {
                 };
                 let (first, messages) = within(&target.address, timeout, Box::pin(opened)).await?;
                 match first.map(R::split) {
-                    Some(Message::Header(header)) => Ok((header, OpenCall { target, messages })),
+                    Some(Message::Header(header)) => Ok((
+                        header,
+                        OpenCall { target, messages: Messages::Streamed(Box::new(messages)) },
+                    )),
                     _ => Err(Error::Protocol {
                         message: "the first message of a read is not its header".to_owned(),
                     }),
@@ -166,7 +180,26 @@ impl<H: Unpin> Stream for Reading<H> {
 /// An open call and its endpoint.
 struct OpenCall<R: Readable> {
     target: Target,
-    messages: Streaming<R::Message>,
+    messages: Messages<R>,
+}
+
+/// The messages after the header.
+enum Messages<R: Readable> {
+    Streamed(Box<Streaming<R::Message>>),
+    /// The answer of a multiplexed call, until it is taken.
+    Whole(Option<v1::EventBatch>),
+}
+
+impl<R: Readable> OpenCall<R> {
+    async fn next(&mut self, silence_max: Duration) -> Result<Option<Message<R::Header>>, Error> {
+        match &mut self.messages {
+            Messages::Streamed(messages) => {
+                let message = within(&self.target.address, silence_max, messages.message()).await?;
+                Ok(message.map(R::split))
+            }
+            Messages::Whole(batch) => Ok(batch.take().map(Message::Events)),
+        }
+    }
 }
 
 /// The progress of a read.
@@ -205,11 +238,10 @@ impl<R: Readable> State<R> {
                 self.source = Some(source);
                 continue;
             };
-            let silence_max = self.client.options().deadline;
-            match within(&source.target.address, silence_max, source.messages.message()).await {
+            match source.next(self.client.options().deadline).await {
                 Ok(None) => return Ok(None),
                 Ok(Some(message)) => {
-                    let Message::Events(batch) = R::split(message) else {
+                    let Message::Events(batch) = message else {
                         return Err(Error::Protocol {
                             message: "a read has a second header".to_owned(),
                         });
@@ -274,6 +306,9 @@ enum Message<H> {
     Empty,
 }
 
+/// The header of a read, and all its events.
+type WholeRead<H> = (H, Option<v1::EventBatch>);
+
 /// The operations that `ReadRequest` and `ReadAllRequest` have in common.
 trait Readable: Clone + Send + Sync + 'static {
     type Message: Send + 'static;
@@ -283,6 +318,15 @@ trait Readable: Clone + Send + Sync + 'static {
         channel: NodeChannel,
         request: Request<Self>,
     ) -> impl Future<Output = Result<Streaming<Self::Message>, tonic::Status>> + Send;
+    /// Makes one attempt in a multiplexed call. `None`: the read needs its own call.
+    fn read_short(
+        &self,
+        _client: &Client,
+        _target: &Target,
+        _timeout: Duration,
+    ) -> impl Future<Output = Result<Option<WholeRead<Self::Header>>, Error>> + Send {
+        std::future::ready(Ok(None))
+    }
     fn split(message: Self::Message) -> Message<Self::Header>;
     fn bound(header: &Self::Header) -> Bound;
     /// Returns the event's version or position, by which this kind of read is ordered.
@@ -331,6 +375,24 @@ impl Readable for v1::ReadRequest {
         request: Request<Self>,
     ) -> Result<Streaming<Self::Message>, tonic::Status> {
         streams(channel).read(request).await.map(tonic::Response::into_inner)
+    }
+
+    async fn read_short(
+        &self,
+        client: &Client,
+        target: &Target,
+        timeout: Duration,
+    ) -> Result<Option<WholeRead<Self::Header>>, Error> {
+        let Some(multiplexer) = &client.multiplexer else { return Ok(None) };
+        let item = multiplexed_item::Request::Read(self.encode_to_vec().into());
+        let Some(result) = multiplexer.exchange(target, item, timeout).await? else {
+            return Ok(None);
+        };
+        let mut read = v1::ShortRead::decode(result)
+            .map_err(|error| Error::Protocol { message: error.to_string() })?;
+        read.restore_repetitions();
+        let lacks_header = || Error::Protocol { message: "a read has no header".to_owned() };
+        Ok(Some((read.header.ok_or_else(lacks_header)?, read.events)))
     }
 
     fn split(message: Self::Message) -> Message<Self::Header> {

@@ -75,27 +75,58 @@ func (c *Client) AppendMany(ctx context.Context, appends []StreamAppend, conditi
 	if err != nil {
 		return nil, err
 	}
+	// gRPC would report a text that is not UTF-8 like an internal error of the store, with an unknown outcome.
+	encoded, err := proto.Marshal(request)
+	if err != nil {
+		return nil, invalidField("appends", "cannot be encoded: %v", err)
+	}
 	var appended *Appended
 	isUnknown := false
 	err = c.retry(ctx, func(timeout time.Duration) (err error) {
-		attempt, cancel := context.WithTimeout(ctx, timeout)
-		defer cancel()
-		// gRPC sets the peer only if the attempt has got a connection.
-		var node peer.Peer
-		var header metadata.MD
-		options := []grpc.CallOption{grpc.Peer(&node)}
-		if len(c.settings.addresses) > 1 {
-			options = append(options, grpc.Header(&header))
+		isSent := true
+		began := time.Now()
+		if appended, err = c.appendAsItem(ctx, encoded, timeout); err == errNeedsOwnCall {
+			appended, isSent, err = c.appendAsCall(ctx, request, timeout-time.Since(began))
 		}
-		appended, err = c.streams.Append(attempt, request, options...)
-		c.followLeader(header)
-		isUnknown = isUnknown || err != nil && node.Addr != nil && mayHaveAppended(convertStatus(err))
+		isUnknown = isUnknown || err != nil && isSent && mayHaveAppended(convertStatus(err))
 		return err
 	})
 	if err != nil && isUnknown && !rulesOutEarlierAttempts(err) {
 		return nil, &OutcomeUnknownError{appends, condition, err}
 	}
 	return appended, err
+}
+
+func (c *Client) appendAsItem(ctx context.Context, request []byte, timeout time.Duration) (*Appended, error) {
+	item := &reckonv1.MultiplexedItem{Request: &reckonv1.MultiplexedItem_Append{Append: request}}
+	result, err := c.multiplexer.exchange(ctx, item, timeout)
+	if err != nil {
+		return nil, err
+	}
+	appended := &Appended{}
+	if err := proto.Unmarshal(result, appended); err != nil {
+		return nil, err
+	}
+	return appended, nil
+}
+
+func (c *Client) appendAsCall(
+	ctx context.Context, request *reckonv1.AppendRequest, timeout time.Duration,
+) (appended *Appended, isSent bool, err error) {
+	attempt, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	// gRPC sets the peer only if the attempt has got a connection.
+	var node peer.Peer
+	var header metadata.MD
+	options := []grpc.CallOption{grpc.Peer(&node)}
+	if len(c.settings.addresses) > 1 {
+		options = append(options, grpc.Header(&header))
+	}
+	appended, err = c.streams.Append(attempt, request, options...)
+	for _, address := range header[leaderHeader] {
+		c.followLeader(address)
+	}
+	return appended, node.Addr != nil, err
 }
 
 func (e Expectation) parts() (Expectation, *Condition) { return e, nil }
@@ -140,10 +171,6 @@ func appendRequest(appends []StreamAppend, condition *Condition, encoder Encoder
 			converted.Events = append(converted.Events, message)
 		}
 		request.Appends = append(request.Appends, converted)
-	}
-	// gRPC would report a text that is not UTF-8 like an internal error of the store, with an unknown outcome.
-	if _, err := proto.Marshal(request); err != nil {
-		return nil, invalidField("appends", "cannot be encoded: %v", err)
 	}
 	return request, nil
 }

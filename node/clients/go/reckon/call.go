@@ -16,6 +16,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
+var errAttemptTimedOut = status.Error(codes.DeadlineExceeded, "the node did not answer in time")
+
 // Call calls a method of a stub with the retries and errors of the client. The request must be safe to send twice.
 //
 //	streams := reckonv1.NewStreamsClient(client.Conn())
@@ -103,23 +105,31 @@ func open[Message any](
 	ctx, lifetime context.Context, c *Client, start func(context.Context) (func() (Message, error), error),
 ) (call openCall[Message], err error) {
 	err = c.retry(ctx, func(timeout time.Duration) (err error) {
-		var calling context.Context
-		calling, call.cancel = context.WithCancel(lifetime)
-		timer := time.AfterFunc(timeout, call.cancel)
-		if lifetime.Done() != ctx.Done() {
-			defer context.AfterFunc(ctx, call.cancel)()
-		}
-		if call.receive, err = start(calling); err == nil {
-			call.first, err = call.receive()
-		}
-		if !timer.Stop() {
-			err = status.Error(codes.DeadlineExceeded, "the node did not answer in time")
-		}
-		if err != nil {
-			call.cancel()
-		}
+		call, err = openOnce(ctx, lifetime, timeout, start)
 		return err
 	})
+	return call, err
+}
+
+// openOnce is one attempt of open.
+func openOnce[Message any](
+	ctx, lifetime context.Context, timeout time.Duration, start func(context.Context) (func() (Message, error), error),
+) (call openCall[Message], err error) {
+	var calling context.Context
+	calling, call.cancel = context.WithCancel(lifetime)
+	timer := time.AfterFunc(timeout, call.cancel)
+	if lifetime.Done() != ctx.Done() {
+		defer context.AfterFunc(ctx, call.cancel)()
+	}
+	if call.receive, err = start(calling); err == nil {
+		call.first, err = call.receive()
+	}
+	if !timer.Stop() {
+		err = errAttemptTimedOut
+	}
+	if err != nil {
+		call.cancel()
+	}
 	return call, err
 }
 

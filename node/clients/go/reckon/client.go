@@ -36,6 +36,8 @@ type Client struct {
 	subscriptions  reckonv1.SubscriptionsClient
 	changes        reckonv1.ChangesClient
 	recent         *recentFolds
+	// multiplexer is nil if each request has its own call.
+	multiplexer *multiplexer
 
 	resolver *manual.Resolver
 	// turn rises when the client leaves a node, and selects the next one. turnLock protects it and leaderProbedAt.
@@ -45,10 +47,11 @@ type Client struct {
 }
 
 // Connect returns a client for reckon://host[:7430][,host...], or for reckons://... with TLS. The URL can have the
-// parameters ca_file, token_file, certificate_file, key_file, server_name and store, which imply TLS, and timeout.
+// parameters ca_file, token_file, certificate_file, key_file, server_name and store, which imply TLS, timeout and
+// multiplex.
 //
 // Connect checks the URL and its files; the first call opens the connection. The options are for additions such as
-// tracing and [WithEncoder].
+// tracing, [WithEncoder] and [WithMultiplexing].
 func Connect(url string, options ...grpc.DialOption) (*Client, error) {
 	settings, err := parseURL(url)
 	if err != nil {
@@ -60,6 +63,7 @@ func Connect(url string, options ...grpc.DialOption) (*Client, error) {
 	}
 	c := &Client{settings: settings, attemptTimeout: attemptTimeoutFirst, resolver: manual.NewBuilderWithScheme("reckon")}
 	c.recent = &recentFolds{}
+	c.multiplexer = newMultiplexer(c, options)
 	c.resolver.InitialState(c.orderAddresses(0))
 	delays := backoff.Config{BaseDelay: backoffFirst, Multiplier: 2, Jitter: backoffJitter, MaxDelay: backoffMax}
 	defaults = append(defaults,

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"reflect"
 	"strings"
+	"sync"
 
 	"google.golang.org/grpc"
 )
@@ -65,17 +66,60 @@ type versioned interface {
 }
 
 func decode(data []byte, target any, part string, owner versioned) error {
+	_, isSnapshot := owner.(Snapshot)
+	if err := decodeJSON(data, target, isSnapshot); err != nil {
+		return fmt.Errorf("cannot decode the %s of version %d of %q: %w", part, owner.GetVersion(), owner.GetStreamId(), err)
+	}
+	return nil
+}
+
+func decodeJSON(data []byte, target any, isStrict bool) error {
+	// Unmarshal needs no copy of the data, but would round the numbers in an interface value.
+	if !isStrict && isConcrete(reflect.TypeOf(target)) {
+		// After a syntax error it has changed nothing.
+		if err := json.Unmarshal(data, target); err == nil || json.Valid(data) {
+			return err
+		}
+	}
 	decoder := json.NewDecoder(bytes.NewReader(data))
 	decoder.UseNumber()
-	if _, isSnapshot := owner.(Snapshot); isSnapshot {
+	if isStrict {
 		decoder.DisallowUnknownFields()
 	}
 	err := decoder.Decode(target)
 	if err == io.EOF || err == nil && len(bytes.TrimSpace(data[decoder.InputOffset():])) > 0 {
-		err = errors.New("it is not one JSON value")
+		return errors.New("it is not one JSON value")
 	}
-	if err != nil {
-		return fmt.Errorf("cannot decode the %s of version %d of %q: %w", part, owner.GetVersion(), owner.GetStreamId(), err)
+	return err
+}
+
+// concreteTypes has the results of isConcrete.
+var concreteTypes sync.Map
+
+// isConcrete reports whether no part of a value of this type is an interface value.
+func isConcrete(whole reflect.Type) bool {
+	known, isKnown := concreteTypes.Load(whole)
+	if !isKnown {
+		known = whole != nil && !hasInterface(whole, map[reflect.Type]bool{})
+		concreteTypes.Store(whole, known)
 	}
-	return nil
+	return known.(bool)
+}
+
+func hasInterface(part reflect.Type, visited map[reflect.Type]bool) bool {
+	if visited[part] {
+		return false
+	}
+	visited[part] = true
+	switch part.Kind() {
+	case reflect.Pointer, reflect.Slice, reflect.Array, reflect.Map:
+		return hasInterface(part.Elem(), visited)
+	case reflect.Struct:
+		for field := range part.Fields() {
+			if hasInterface(field.Type, visited) {
+				return true
+			}
+		}
+	}
+	return part.Kind() == reflect.Interface
 }

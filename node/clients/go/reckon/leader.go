@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"google.golang.org/grpc"
-	"google.golang.org/grpc/metadata"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
 )
@@ -15,10 +14,8 @@ import (
 const leaderHeader = "reckon-leader"
 
 // followLeader moves later calls to the leader if the URL has its address. It does not wait for the move.
-func (c *Client) followLeader(header metadata.MD) {
-	index := slices.IndexFunc(c.settings.addresses, func(address string) bool {
-		return slices.Contains(header[leaderHeader], address)
-	})
+func (c *Client) followLeader(address string) {
+	index := slices.Index(c.settings.addresses, address)
 	if index < 0 {
 		return
 	}

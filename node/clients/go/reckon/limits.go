@@ -18,6 +18,24 @@ const (
 	// The shortest time between two attempts to move to the leader.
 	leaderProbeInterval = 10 * time.Second
 
+	// A client opens a multiplexed call in each period in which it has this many short requests. A new call has the
+	// current token, and proxies choose its node anew.
+	multiplexPeriod      = time.Second
+	multiplexRequestsMin = 16
+	// A call without a successor takes items for this time.
+	multiplexLifetime = 2 * time.Second
+	// After a failure, the client makes only single calls for a time that doubles with each further failure.
+	multiplexPauseFirst = 2 * time.Second
+	multiplexPauseMax   = time.Minute
+	// A larger request has its own call, so that its transfer delays no other.
+	itemBytesMax = 8 << 10
+	// The items of one message. A node accepts twice their bytes.
+	messageItemsMax = 64
+	// The unanswered items of a call. A node would read no further one.
+	itemsInFlightMax = 1024
+	// A call takes no more reads when the node has declined this many more than it has recently answered.
+	declinedReadsMax = 8
+
 	// A reader of changes pauses for the interval between two reports, and waits for each at most for the timeout.
 	reportInterval = time.Second
 	reportTimeout  = time.Second

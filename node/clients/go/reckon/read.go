@@ -105,9 +105,8 @@ func (r *reading) events(ctx context.Context, c *Client) iter.Seq2[Event, error]
 }
 
 func (r *reading) run(ctx context.Context, c *Client) error {
-	start := func(ctx context.Context) (func() (readMessage, error), error) { return r.start(ctx, c) }
 	for failures, advanced := 1, time.Now(); ; failures++ {
-		call, err := open(ctx, markResumed(ctx, r.beganAt), c, start)
+		call, err := r.open(ctx, c)
 		if err != nil {
 			return err
 		}
@@ -126,18 +125,27 @@ func (r *reading) run(ctx context.Context, c *Client) error {
 	}
 }
 
+// open starts the next call with retries.
+func (r *reading) open(ctx context.Context, c *Client) (call openCall[readMessage], err error) {
+	start := func(ctx context.Context) (func() (readMessage, error), error) { return r.start(ctx, c) }
+	err = c.retry(ctx, func(timeout time.Duration) (err error) {
+		if r.stream != nil && r.header == nil && c.multiplexer != nil {
+			began := time.Now()
+			if call, err = c.readShort(ctx, r.streamRequest(), timeout); err != errNeedsOwnCall {
+				return err
+			}
+			timeout -= time.Since(began)
+		}
+		call, err = openOnce(ctx, markResumed(ctx, r.beganAt), timeout, start)
+		return err
+	})
+	return call, err
+}
+
 func (r *reading) start(ctx context.Context, c *Client) (func() (readMessage, error), error) {
-	direction, limit := reckonv1.Direction_DIRECTION_FORWARD, uint64(0)
-	if r.Backward {
-		direction = reckonv1.Direction_DIRECTION_BACKWARD
-	}
-	// A backward read that begins again can meet newer events, which must not use up the limit.
-	if r.Limit > 0 && (r.header == nil || r.delivered > 0) {
-		limit = r.Limit - r.delivered
-	}
 	if r.stream == nil {
 		call, err := c.streams.ReadAll(ctx, &reckonv1.ReadAllRequest{
-			Filter: r.filter, Direction: direction, StartFrom: r.From.message, Limit: limit, Upcast: r.Upcast,
+			Filter: r.filter, Direction: r.direction(), StartFrom: r.From.message, Limit: r.limit(), Upcast: r.Upcast,
 			Consistency: r.Consistency.message,
 		})
 		return func() (readMessage, error) {
@@ -146,16 +154,42 @@ func (r *reading) start(ctx context.Context, c *Client) (func() (readMessage, er
 			return readMessage{message.GetEvents(), message.GetHeader().GetRemoved(), 0, next, next}, err
 		}, err
 	}
-	call, err := c.streams.Read(ctx, &reckonv1.ReadRequest{
-		StreamId: *r.stream, Direction: direction, StartFrom: r.From.message, Limit: limit, Upcast: r.Upcast,
-		Consistency: r.Consistency.message, RevisionsOf: r.revisionsOf,
-	})
+	call, err := c.streams.Read(ctx, r.streamRequest())
 	return func() (readMessage, error) {
 		message, err := call.Recv()
-		header := message.GetHeader()
-		first, end := uint64(max(header.GetFirstVersion(), 0)), uint64(header.GetLastVersion()+1)
-		return readMessage{message.GetEvents(), header.GetRemoved(), first, end, header.GetNextPosition()}, err
+		converted := convertHeader(message.GetHeader())
+		converted.batch = message.GetEvents()
+		return converted, err
 	}, err
+}
+
+func (r *reading) streamRequest() *reckonv1.ReadRequest {
+	return &reckonv1.ReadRequest{
+		StreamId: *r.stream, Direction: r.direction(), StartFrom: r.From.message, Limit: r.limit(), Upcast: r.Upcast,
+		Consistency: r.Consistency.message, RevisionsOf: r.revisionsOf,
+	}
+}
+
+func (r *reading) direction() reckonv1.Direction {
+	if r.Backward {
+		return reckonv1.Direction_DIRECTION_BACKWARD
+	}
+	return reckonv1.Direction_DIRECTION_FORWARD
+}
+
+// limit returns that of the next call. A backward read that begins again can meet newer events, which must not use it up.
+func (r *reading) limit() uint64 {
+	if r.Limit > 0 && (r.header == nil || r.delivered > 0) {
+		return r.Limit - r.delivered
+	}
+	return 0
+}
+
+func convertHeader(header *reckonv1.ReadHeader) readMessage {
+	return readMessage{
+		removed: header.GetRemoved(), nextPosition: header.GetNextPosition(),
+		first: uint64(max(header.GetFirstVersion(), 0)), end: uint64(header.GetLastVersion() + 1),
+	}
 }
 
 // receive delivers the events of one call. It returns nil if the read or the caller's loop has ended.

@@ -19,6 +19,8 @@ type settings struct {
 	addresses []string
 	tls       bool
 	timeout   time.Duration
+	// singleCalls turns multiplexing off.
+	singleCalls bool
 
 	caFile, tokenFile, certificateFile, keyFile, serverName, store string
 }
@@ -80,9 +82,11 @@ func (s *settings) setParameters(query string) error {
 		return err
 	}
 	var timeout string
+	multiplex := "true"
 	fields := map[string]*string{
 		"ca_file": &s.caFile, "token_file": &s.tokenFile, "certificate_file": &s.certificateFile,
 		"key_file": &s.keyFile, "server_name": &s.serverName, "store": &s.store, "timeout": &timeout,
+		"multiplex": &multiplex,
 	}
 	for name, values := range parameters {
 		if fields[name] == nil {
@@ -92,13 +96,16 @@ func (s *settings) setParameters(query string) error {
 			return fmt.Errorf("the parameter %s is empty or repeated", name)
 		}
 		*fields[name] = values[0]
-		s.tls = s.tls || name != "timeout"
+		s.tls = s.tls || name != "timeout" && name != "multiplex"
 	}
 	if s.keyFile != "" && s.certificateFile == "" {
 		return errors.New("key_file needs certificate_file")
 	}
 	if !fitsHeader(s.store) {
 		return fmt.Errorf("store is %q, but must be ASCII without spaces", s.store)
+	}
+	if s.singleCalls = multiplex == "false"; !s.singleCalls && multiplex != "true" {
+		return fmt.Errorf("multiplex is %q, but must be true or false", multiplex)
 	}
 	if timeout != "" {
 		if s.timeout, err = time.ParseDuration(timeout); err != nil || s.timeout <= 0 {

@@ -5,7 +5,10 @@ import json
 import re
 import threading
 import time
+from contextlib import closing
+from http.client import HTTPConnection
 from pathlib import Path
+from urllib.parse import urlsplit
 from uuid import uuid4
 
 import pytest
@@ -36,17 +39,62 @@ def url():
 
 @pytest.fixture(scope="module", params=["blocking", "asyncio"])
 def client(request, url):
-    if request.param == "blocking":
-        client = reckon.connect(url, encoder=encode)
-    else:
-        client = Awaiting(reckon.aio.connect(url, encoder=encode), asyncio.new_event_loop())
-        spawn(client.loop.run_forever)
-    yield client
-    client.close()
+    with closing(connect(request.param, f"{url}&multiplex=false")) as client:
+        yield client
+
+
+@pytest.fixture(scope="module", params=["blocking", "asyncio"])
+def busy_client(request, url):
+    """Reads keep it busy, also during the slow cases."""
+    stop = threading.Event()
+
+    def read_until_stopped():
+        reads = 0
+        while not stop.wait(0.01):
+            reads += 1
+            with start_span(), pytest.raises(reckon.NotFoundError):
+                list(client.read("absent"))
+        return reads
+
+    with closing(connect(request.param, url)) as client:
+        items_before, reading = count_items(url), spawn(read_until_stopped)
+        yield client
+        stop.set()
+        assert reading.result() + 100 < count_items(url) - items_before
+
+
+def connect(kind, url):
+    if kind == "blocking":
+        return reckon.connect(url, encoder=encode)
+    client = Awaiting(reckon.aio.connect(url, encoder=encode), asyncio.new_event_loop())
+    spawn(client.loop.run_forever)
+    return client
+
+
+def start_span():
+    """Under a tracer, only a request within a span is multiplexed."""
+    return trace.get_tracer("test").start_as_current_span("step")
+
+
+def count_items(url):
+    """Returns the number of requests that the node has executed in multiplexed calls."""
+    with closing(HTTPConnection("127.0.0.1", urlsplit(url).port + 2)) as connection:
+        connection.request("GET", "/metrics")
+        return int(re.search(rb'items_total\{outcome="executed".* (\d+)', connection.getresponse().read())[1])
 
 
 @pytest.mark.parametrize("case", SHARED["cases"], ids=lambda case: case["name"])
 def test_client_passes_the_shared_cases(client, case, caplog):
+    check_case(client, case, caplog)
+
+
+@pytest.mark.parametrize("case", SHARED["cases"], ids=lambda case: case["name"])
+def test_client_passes_the_shared_cases_multiplexed(busy_client, case, caplog):
+    with start_span():
+        check_case(busy_client, case, caplog)
+
+
+def check_case(client, case, caplog):
     steps = Steps(client)
     for step in case["steps"]:
         given, _, expected = step.partition(">")

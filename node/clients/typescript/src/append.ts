@@ -1,8 +1,10 @@
+import { fromBinary } from "@bufbuild/protobuf";
 import { checkKeys, checkList, encode, integer, invalid } from "./check.js";
 import type { Abortable, Connection } from "./connection.js";
 import { AppendConditionFailedError, OutcomeUnknownError, WrongExpectedVersionError } from "./errors.js";
 import { dateOf, encodeEvent, type EventBody, type NewEvent } from "./event.js";
 import * as v1 from "./gen/v1.js";
+import { timeLeftMs } from "./multiplexer.js";
 import { retry } from "./retry.js";
 import { encodeQuery, type Query } from "./selection.js";
 import { hadNoEffect } from "./status.js";
@@ -85,7 +87,7 @@ export async function appendMany(
   const eventIds = appends.flatMap(({ events }) => events.map((event) => event.eventId));
   let uncertain = false;
   const { streams, firstPosition, lastPosition, epochUs } = await retry(connection, { signal }, (timeoutMs) =>
-    connection.unary(v1.Streams.method.append, request, { signal, timeoutMs }).catch((error: unknown) => {
+    attemptAppend(connection, request, { signal, timeoutMs }).catch((error: unknown) => {
       uncertain ||= signal?.aborted === true || !hadNoEffect(error);
       throw error;
     }),
@@ -94,6 +96,18 @@ export async function appendMany(
   });
   const versions = new Map(streams.map((stream) => [stream.streamId, stream.lastVersion]));
   return { versions, firstPosition, lastPosition, eventIds, storedAt: dateOf(epochUs), epochUs };
+}
+
+async function attemptAppend(
+  connection: Connection,
+  request: Uint8Array,
+  options: Abortable & { timeoutMs: number },
+): Promise<v1.AppendResponse> {
+  const began = performance.now();
+  const result = await connection.multiplexer.exchange("append", request, options);
+  if (result) return fromBinary(v1.AppendResponseSchema, result);
+  const timeoutMs = timeLeftMs(options.timeoutMs, began);
+  return connection.unary(v1.Streams.method.append, request, { ...options, timeoutMs });
 }
 
 /**

@@ -22,15 +22,16 @@ export function invalid(field: string, value: unknown, rule: string): InvalidArg
 export function checkKeys<T extends object>(field: string, value: T, known: readonly (keyof T & string)[]): void {
   if (Object.prototype.toString.call(value) !== "[object Object]")
     throw invalid(field, value, `an object with some of ${known.join(", ")}`);
-  for (const [key, option] of Object.entries(value)) {
-    if (!known.some((name) => name === key)) {
+  for (const key of Object.keys(value) as (keyof T & string)[]) {
+    const option = value[key];
+    if (!known.includes(key)) {
       throw new InvalidArgumentError(`${field}.${key} is unknown; known are ${known.join(", ")}`, {
         values: { field: `${field}.${key}` },
       });
     }
     if (option === undefined) continue;
     if (key === "signal" && !(option instanceof AbortSignal)) throw invalid(key, option, "an AbortSignal");
-    if (/^on[A-Z]/.test(key)) checkType(key, option, "function");
+    if (key.startsWith("on") && /^on[A-Z]/.test(key)) checkType(key, option, "function");
   }
 }
 

@@ -21,6 +21,7 @@ import {
   MESSAGE_BYTES_MAX,
   PINGED_REQUEST_BYTES_MAX,
 } from "./limits.js";
+import { Multiplexer } from "./multiplexer.js";
 import { Slots } from "./slots.js";
 import { errorOfStatus, needsOtherConnection, NotSentError } from "./status.js";
 import type { StoreUrl } from "./url.js";
@@ -45,8 +46,16 @@ export interface AttemptOptions extends Abortable {
 
 /** One gRPC call of any kind. Its owner must always cancel it, which releases its channel. */
 export interface Call<I extends DescMessage, O extends DescMessage> {
+  readonly endpoint: string;
+  /** Whether new calls use the same channel. */
+  isCurrent(): boolean;
+  /** Makes new calls use another channel, if this error of a request in the call needs that. */
+  recordFailure(error: ReckonError): void;
+  /** Moves new calls to the leader that an answer names. */
+  followLeader(address: string): void;
   /** Returns false if the buffer is full, or if the call is over and the request was dropped. */
   send(request: MessageInitShape<I>): boolean;
+  sendEncoded(request: Uint8Array): boolean;
   /** Waits for space in the buffer. Returns false if the call is over. */
   drained(): Promise<boolean>;
   /** Tells the node that no more requests follow. */
@@ -69,6 +78,7 @@ const LEADER_HEADER = "reckon-leader";
 /** Sends all calls to one node of the URL. It changes to the leader, and to the next node after a failure. */
 export class Connection {
   readonly slots = new Slots();
+  readonly multiplexer: Multiplexer = new Multiplexer(this);
   readonly #credentials: Credentials;
   readonly #cancels = new Set<(error: unknown) => void>();
   #channel: Channel | undefined;
@@ -127,8 +137,11 @@ export class Connection {
       if (--channel.calls === 0 && channel !== this.#channel) channel.client.close();
     };
     const abort = () => cancel(signal?.reason);
+    const recordFailure = (error: ReckonError) => {
+      if (needsOtherConnection(error)) this.#retire(shared);
+    };
     const fail = (error: ReckonError) => {
-      if (!failure && needsOtherConnection(error)) this.#retire(shared);
+      if (!failure) recordFailure(error);
       cancel(error);
     };
     channel.calls++;
@@ -137,13 +150,18 @@ export class Connection {
     // grpc-js ends the answers before it emits the error, so that earlier answers stay readable.
     let status: grpc.ServiceError | undefined;
     stream.on("error", (error: grpc.ServiceError) => (status ??= error));
-    stream.on("metadata", (answered: grpc.Metadata) => this.#followLeader(shared, answered));
+    stream.on("metadata", (answered: grpc.Metadata) => this.#followLeader(shared, answered.get(LEADER_HEADER)[0]));
     if (request) stream.write(request);
     if (method.methodKind === "unary" || method.methodKind === "server_streaming") stream.end();
     const answers: AsyncIterator<Buffer> = stream[Symbol.asyncIterator]();
     const isOpen = () => !failure && !status && stream.writable;
     return {
+      endpoint: channel.endpoint,
+      isCurrent: () => shared === this.#channel,
+      recordFailure,
+      followLeader: (address) => this.#followLeader(shared, address),
       send: (request) => isOpen() && stream.write(encode(method.input, request)),
+      sendEncoded: (request) => isOpen() && stream.write(request),
       drained: async () => isOpen() && once(stream, "drain").then(isOpen, () => false),
       end: () => void stream.end(),
       cancel,
@@ -180,8 +198,7 @@ export class Connection {
   }
 
   /** Moves later calls to the leader if the URL has its address. No call waits for the move. */
-  #followLeader(from: Channel, headers: grpc.Metadata): void {
-    const [leader] = headers.get(LEADER_HEADER);
+  #followLeader(from: Channel, leader: grpc.MetadataValue | undefined): void {
     if (typeof leader !== "string" || leader === from.endpoint || !this.url.endpoints.includes(leader)) return;
     if (from !== this.#channel || performance.now() - this.#leaderProbedAt < LEADER_PROBE_INTERVAL_MS) return;
     this.#leaderProbedAt = performance.now();

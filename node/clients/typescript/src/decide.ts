@@ -117,7 +117,7 @@ export async function decideByQuery<S, E extends EventBody>(
   const fold = async () => {
     const reading = new Reading<E>(connection, { filter: { query } }, { signal, upcast, onLack, onDoubt });
     let state = decider.initial();
-    for await (const event of reading) state = evolve(decider, state, event);
+    await Reading.visit(reading, (event) => (state = evolve(decider, state, event)));
     return { state, fromPosition: reading.nextPosition };
   };
   const { state, appended } = await untilNoConflict(decider, fold, (appends, { fromPosition }) =>
@@ -181,14 +181,14 @@ async function foldStream<S, E extends EventBody>(
     { from: start?.version, signal, upcast, onLack },
   );
   try {
-    for await (const event of reading) {
-      if (event.version <= covered) continue;
+    await Reading.visit(reading, (event) => {
+      if (event.version <= covered) return;
       if (folded.events === 0) start?.check(read);
       state = evolve(decider, state, event, allowed);
       folded.eventTypes.add(event.type);
       folded.events++;
       folded.isWhole &&= !event.erased && !event.upcastError;
-    }
+    });
     if (folded.events === 0) start?.check(read);
     return { ...folded, state, stateVersion: reading.lastVersion };
   } catch (error) {

@@ -40,7 +40,7 @@ export function encodeData(
 
 /** Returns the value of JSON, undefined for empty JSON, and the bytes of all other data. */
 export function decodeData(bytes: Uint8Array, contentType: string): unknown {
-  if (contentType && !JSON_TYPE.test(contentType)) return bytes;
+  if (contentType && contentType !== "application/json" && !JSON_TYPE.test(contentType)) return bytes;
   if (bytes.length === 0) return undefined;
   try {
     return parse(UTF8.decode(bytes));
@@ -120,11 +120,23 @@ function findBrokenRule(original: unknown, value: unknown): string | undefined {
 function parse(text: string): unknown {
   // This also ensures that the pattern below sees only valid JSON.
   const rounded: unknown = JSON.parse(text);
-  if (!/\d{16}/.test(text)) return rounded;
+  if (!hasLargeNumber(rounded)) return rounded;
   const marked = text.replace(STRING_OR_NUMBER, (token) =>
     /^-?\d+$/.test(token) && !Number.isSafeInteger(Number(token)) ? `"${PREFIX}${token}"` : token,
   );
   return JSON.parse(marked, (_, value: unknown) =>
     typeof value === "string" && value.startsWith(PREFIX) ? BigInt(value.slice(PREFIX.length)) : value,
   );
+}
+
+/** It does not recurse, because JSON can be nested more deeply than calls. */
+function hasLargeNumber(parsed: unknown): boolean {
+  const containers: object[] = [[parsed]];
+  for (let container; (container = containers.pop());) {
+    for (const value of Array.isArray(container) ? container : Object.values(container)) {
+      if (typeof value === "number" && Math.abs(value) > Number.MAX_SAFE_INTEGER) return true;
+      if (typeof value === "object" && value) containers.push(value as object);
+    }
+  }
+  return false;
 }

@@ -14,6 +14,28 @@ export const BACKOFF_MS_FIRST = 50;
 export const BACKOFF_MS_MAX = 800;
 /** The shortest time between two attempts to move to the leader. */
 export const LEADER_PROBE_INTERVAL_MS = 10_000;
+/**
+ * A client opens a multiplexed call in each period in which it has this many short requests. A new call has the current
+ * token, and proxies choose its node anew.
+ */
+export const MULTIPLEX_PERIOD_MS = 1_000;
+export const MULTIPLEX_REQUESTS_MIN = 16;
+/** A call without a successor takes items for this time, unless none arrives for the second one. */
+export const MULTIPLEX_LIFETIME_MS = 2_000;
+export const MULTIPLEX_IDLE_MS = 100;
+/** After a failure, the client makes only single calls for a time that doubles with each further failure. */
+export const MULTIPLEX_PAUSE_MS_FIRST = 2_000;
+export const MULTIPLEX_PAUSE_MS_MAX = 60_000;
+/** A larger request has its own call, so that its transfer delays no other. */
+export const ITEM_BYTES_MAX = 8 << 10;
+/** The items of one message. A node accepts twice their bytes. */
+export const MESSAGE_ITEMS_MAX = 64;
+/** The answers that reach their callers in one iteration of the event loop. */
+export const ANSWERS_PER_ITERATION = 16;
+/** The unanswered items of a call. A node would read no further one. */
+export const ITEMS_IN_FLIGHT_MAX = 1_024;
+/** A call takes no more reads when the node has declined this many more than it has recently answered. */
+export const DECLINED_READS_MAX = 8;
 export const KEEPALIVE_INTERVAL_MS = 1_000;
 /** The answer to a ping also waits while the event loop is busy. */
 export const KEEPALIVE_TIMEOUT_MS = 4_000;

@@ -1,11 +1,13 @@
-import { checkKeys, checkType, integer, invalid } from "./check.js";
+import { checkKeys, checkType, encode, integer, invalid } from "./check.js";
 import type { Abortable, Call, Connection } from "./connection.js";
 import { InvalidArgumentError, ReckonError } from "./errors.js";
 import { decodeEvent, type EventBody, type RecordedEvent } from "./event.js";
 import * as v1 from "./gen/v1.js";
-import { backOff, open } from "./retry.js";
+import { timeLeftMs } from "./multiplexer.js";
+import { backOff, open, openOnce, retry } from "./retry.js";
 import type { ReadRevisions } from "./revisions.js";
 import { encodeFilter, encodeFrom, lackReporter, type Filter, type From, type LackOptions } from "./selection.js";
+import { decodeShortRead, type WholeRead } from "./short-read.js";
 import { isTransient } from "./status.js";
 
 export interface ReadOptions extends Abortable, LackOptions {
@@ -23,6 +25,11 @@ export interface ReadOptions extends Abortable, LackOptions {
 type Source = { stream: string; revisions?: ReadRevisions } | { filter: Filter };
 type Header = v1.ReadHeader | v1.ReadAllHeader;
 type ReadCall = Pick<Call<never, typeof v1.ReadResponseSchema | typeof v1.ReadAllResponseSchema>, "next" | "cancel">;
+
+interface OpenedRead {
+  call: ReadCall;
+  first: v1.ReadResponse | v1.ReadAllResponse;
+}
 
 /** The events that existed when the iteration began. After a broken connection, it continues at the same point. */
 export class Reading<E extends EventBody = EventBody> implements AsyncIterable<RecordedEvent<E>> {
@@ -75,9 +82,21 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
   }
 
   async *[Symbol.asyncIterator](): AsyncGenerator<RecordedEvent<E>, void> {
+    for await (const events of this.#batches()) for (const event of events) yield event;
+  }
+
+  /** @internal Passes each event to a synchronous function. A promise for each event would cost as much as its JSON. */
+  static async visit<E extends EventBody>(
+    reading: Reading<E>,
+    visit: (event: RecordedEvent<E>) => void,
+  ): Promise<void> {
+    for await (const events of reading.#batches()) for (const event of events) visit(event);
+  }
+
+  /** Each batch must be iterated to its end before the next one. */
+  async *#batches(): AsyncGenerator<Iterable<RecordedEvent<E>>, void> {
     if (this.#started) throw new InvalidArgumentError("a read can be iterated only once");
     this.#started = true;
-    const { signal, backward } = this.#options;
     const ofStream = "stream" in this.#source;
     const report = lackReporter(
       "stream" in this.#source ? `the read of ${this.#source.stream}` : "the read of all streams",
@@ -88,19 +107,27 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
       report(message, requested);
       if (!("events" in message)) continue;
       if ("stream" in this.#source) this.#source.revisions?.report(message.upcastRevisions);
-      for (const event of message.events) {
-        const key = ofStream ? event.version : event.position;
-        if (key >= this.#end) continue;
-        // For one stream, only the versions show that events were removed during the read.
-        report({ overtaken: ofStream && this.#from.case === "at" && key !== this.#from.value });
-        this.#from = { case: "at", value: backward ? key - 1n : key + 1n };
-        if (this.#left !== undefined) this.#left--;
-        signal?.throwIfAborted();
-        yield decodeEvent(event);
-      }
-      if (message.continueAt !== undefined) this.#from = { case: "at", value: message.continueAt };
+      yield this.#advance(message, report);
     }
     report({ overtaken: ofStream && this.#from.case === "at" && !this.#isComplete() });
+  }
+
+  /** Returns the events of a batch, and moves the start of the next call past each. */
+  *#advance(batch: v1.EventBatch, report: ReturnType<typeof lackReporter>): Generator<RecordedEvent<E>, void> {
+    const { signal, backward } = this.#options;
+    const ofStream = "stream" in this.#source;
+    const end = this.#end;
+    for (const event of batch.events) {
+      const key = ofStream ? event.version : event.position;
+      if (key >= end) continue;
+      // For one stream, only the versions show that events were removed during the read.
+      if (ofStream && this.#from.case === "at" && key !== this.#from.value) report({ overtaken: true });
+      this.#from = { case: "at", value: backward ? key - 1n : key + 1n };
+      if (this.#left !== undefined) this.#left--;
+      signal?.throwIfAborted();
+      yield decodeEvent(event);
+    }
+    if (batch.continueAt !== undefined) this.#from = { case: "at", value: batch.continueAt };
   }
 
   /** The read covers the versions or positions from `#start` to below `#end`. */
@@ -123,7 +150,14 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
     const { timeoutMs } = this.#connection.url;
     let stall: { since: number; rounds: number } | undefined;
     do {
-      const { call, first } = await this.#open();
+      const opened = await this.#open();
+      if ("header" in opened) {
+        this.#begin(opened.header);
+        yield opened.header;
+        if (opened.batch) yield opened.batch;
+        return;
+      }
+      const { call, first } = opened;
       try {
         if (first.message.case !== "header") throw new ReckonError("the first message of a read is not its header");
         if (!this.#header) {
@@ -156,7 +190,7 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
     }
   }
 
-  #open(): Promise<{ call: ReadCall; first: v1.ReadResponse | v1.ReadAllResponse }> {
+  #open(): Promise<OpenedRead | WholeRead> {
     const { backward, upcast, signal, consistency } = this.#options;
     const applied = this.#header?.nextPosition;
     const options = { signal, resumed: applied !== undefined, beganAt: applied };
@@ -171,19 +205,24 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
       // A node that lags must first apply all events that the first node had.
       consistency: { kind: encodeConsistency(applied ? { atLeastPosition: applied - 1n } : consistency) },
     };
-    return "stream" in this.#source
-      ? open(
-          this.#connection,
-          v1.Streams.method.read,
-          { ...range, streamId: this.#source.stream, revisionsOf: this.#source.revisions?.requested },
-          options,
-        )
-      : open(
-          this.#connection,
-          v1.Streams.method.readAll,
-          { ...range, filter: encodeFilter(this.#source.filter) },
-          options,
-        );
+    const connection = this.#connection;
+    if ("filter" in this.#source)
+      return open(
+        connection,
+        v1.Streams.method.readAll,
+        { ...range, filter: encodeFilter(this.#source.filter) },
+        options,
+      );
+    const { stream: streamId, revisions } = this.#source;
+    const request = encode(v1.ReadRequestSchema, { ...range, streamId, revisionsOf: revisions?.requested });
+    return retry<OpenedRead | WholeRead>(connection, options, async (timeoutMs) => {
+      const began = performance.now();
+      const result =
+        !options.resumed && (await connection.multiplexer.exchange("read", request, { signal, timeoutMs }));
+      return result
+        ? decodeShortRead(result)
+        : openOnce(connection, v1.Streams.method.read, request, options, timeLeftMs(timeoutMs, began));
+    });
   }
 }
 

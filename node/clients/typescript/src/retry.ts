@@ -85,17 +85,26 @@ export async function open<I extends DescMessage, O extends DescMessage>(
   options: AttemptOptions,
 ): Promise<{ call: Call<I, O>; first: MessageShape<O> }> {
   const bytes = encode(method.input, request);
-  return retry(connection, options, async (timeoutMs) => {
-    const call = connection.start(method, bytes, options);
-    try {
-      const first = await call.next(timeoutMs);
-      if (!first) throw new UnavailableError("the node ended the call", { retryable: true });
-      return { call, first };
-    } catch (error) {
-      call.cancel();
-      throw error;
-    }
-  });
+  return retry(connection, options, (timeoutMs) => openOnce(connection, method, bytes, options, timeoutMs));
+}
+
+/** One attempt of `open`. */
+export async function openOnce<I extends DescMessage, O extends DescMessage>(
+  connection: Connection,
+  method: Method<I, O>,
+  request: Uint8Array,
+  options: AttemptOptions,
+  timeoutMs: number,
+): Promise<{ call: Call<I, O>; first: MessageShape<O> }> {
+  const call = connection.start(method, request, options);
+  try {
+    const first = await call.next(timeoutMs);
+    if (!first) throw new UnavailableError("the node ended the call", { retryable: true });
+    return { call, first };
+  } catch (error) {
+    call.cancel();
+    throw error;
+  }
 }
 
 /** Returns the next answer of a call that can be reopened: undefined at its end, "broken" after a transient error. */

@@ -4,6 +4,7 @@ import { BinaryReader, WireType } from "@bufbuild/protobuf/wire";
 import { status, type StatusObject } from "@grpc/grpc-js";
 import * as errors from "./errors.js";
 import { RETRY_HELPS } from "./gen/reasons.js";
+import type * as v1 from "./gen/v1.js";
 
 /** The node does not have the method. */
 export class UnimplementedError extends errors.ReckonError {
@@ -46,7 +47,16 @@ export class NotSentError extends errors.UnavailableError {
 }
 
 export function errorOfStatus(endpoint: string, { code, details, metadata }: StatusObject): errors.ReckonError {
-  const info = errorInfo(metadata.get("grpc-status-details-bin")[0]);
+  return convert(endpoint, code, details, metadata.get("grpc-status-details-bin")[0]);
+}
+
+export function errorOfFailure(endpoint: string, { code, message, details }: v1.Failure): errors.ReckonError {
+  // eslint-disable-next-line @typescript-eslint/no-unsafe-enum-assignment -- the protocol has the codes of gRPC
+  return convert(endpoint, code, message, details);
+}
+
+function convert(endpoint: string, code: status, details: string, encodedStatus: unknown): errors.ReckonError {
+  const info = errorInfo(encodedStatus);
   const known: Partial<Record<string, boolean>> = RETRY_HELPS;
   const retryable = info ? (known[info.reason] ?? code === status.UNAVAILABLE) : TRANSPORT_CODES.includes(code);
   const message = info ? details : `${endpoint}: ${details.replace(/\. Resolution note: $/, "") || status[code]}`;

@@ -10,6 +10,7 @@ const PARAMETERS = [
   "server_name",
   "store",
   "timeout",
+  "multiplex",
 ] as const;
 const UNIT_MS: Record<string, number> = { ms: 1, s: 1000, m: 60_000 };
 
@@ -20,6 +21,7 @@ export interface StoreUrl {
   endpoints: string[];
   tls: boolean;
   timeoutMs: number;
+  multiplex: boolean;
   parameters: Partial<Record<Parameter, string>>;
 }
 
@@ -49,9 +51,13 @@ export function parseUrl(url: string): StoreUrl {
     const value = parameters[name] ?? "";
     if (/[^!-~]/.test(value)) refuse(`${name} is ${shown(value)}, but must be ASCII without spaces`);
   }
+  const { multiplex = "true" } = parameters;
+  if (multiplex !== "true" && multiplex !== "false")
+    refuse(`multiplex is ${shown(multiplex)}, but must be true or false`);
   return {
     endpoints: hosts.split(",").map(parseEndpoint),
-    tls: scheme === "reckons" || Object.keys(parameters).some((name) => name !== "timeout"),
+    tls: scheme === "reckons" || Object.keys(parameters).some((name) => name !== "timeout" && name !== "multiplex"),
+    multiplex: multiplex === "true",
     timeoutMs: parameters.timeout ? parseTimeout(parameters.timeout) : TIMEOUT_MS_DEFAULT,
     parameters,
   };

@@ -18,6 +18,7 @@ test("URL gives endpoints, TLS and timeout", () => {
   assert.deepEqual(parseUrl("reckon://a,[::1]:9?timeout=1m"), {
     endpoints: ["a:7430", "[::1]:9"],
     tls: false,
+    multiplex: true,
     timeoutMs: 60_000,
     parameters: { timeout: "1m" },
   });

@@ -3,7 +3,7 @@
 //!
 //! The overlay is the part of the state that is still in memory.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 
@@ -18,7 +18,7 @@ use super::page::Direction;
 use super::recent_look_ups::RecentLookUps;
 use super::snapshots::SnapshotList;
 use crate::event::RecordView;
-use crate::storage::{KeyEntries, Probe, Sealed, SealedLayer, keys};
+use crate::storage::{KeyEntries, Probe, Sealed, SealedLayer, StreamCache, keys};
 
 /// Layers in the order of positions: the sealed layers, then the frozen overlays. Cheap to clone.
 #[derive(Debug, Clone, Default)]
@@ -26,6 +26,8 @@ pub(super) struct Layers {
     sealed: Arc<Sealed>,
     /// Valid only for `sealed`.
     recent: Arc<RecentLookUps>,
+    /// Stays valid when `sealed` changes. An installed checkpoint gets new layers.
+    streams: Arc<OnceLock<StreamCache>>,
     frozen: Arc<[Arc<Overlay>]>,
     frozen_keys: Arc<[FrozenKeys]>,
 }
@@ -74,6 +76,12 @@ impl Layers {
         &self.sealed
     }
 
+    /// `None`: there is no sealed layer.
+    pub fn stream_cache(&self) -> Option<&StreamCache> {
+        let first = self.sealed.layers.first()?;
+        Some(self.streams.get_or_init(|| StreamCache::new(first)))
+    }
+
     /// Whether there is a sealed layer.
     pub fn has_files(&self) -> bool {
         !self.sealed.layers.is_empty()
@@ -108,9 +116,15 @@ impl Layers {
 
     /// Like [`Self::ascending`], without the sealed layers whose records are all older than this time.
     pub fn ascending_since(&self, epoch_us: u64) -> impl Iterator<Item = &dyn Layer> {
+        let older = self.sealed.layers.len() - self.sealed_since(epoch_us).len();
+        self.ascending().skip(older)
+    }
+
+    /// The sealed layers, from the first one with a record of this time or later.
+    pub fn sealed_since(&self, epoch_us: u64) -> &[SealedLayer] {
         let is_older =
             |it: &&SealedLayer| it.records.last().is_none_or(|file| file.last_epoch_us < epoch_us);
-        self.ascending().skip(self.sealed.layers.iter().take_while(is_older).count())
+        &self.sealed.layers[self.sealed.layers.iter().take_while(is_older).count()..]
     }
 
     /// All layers, in descending order of positions. The first layer with an entry has the current one.

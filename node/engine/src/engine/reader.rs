@@ -9,6 +9,7 @@
 
 mod all;
 mod by_name;
+mod cached;
 mod causation;
 mod condition;
 mod decryption;

@@ -14,7 +14,7 @@ use super::layer::{EventLocation, Layer, Posting};
 use super::snapshots::SnapshotList;
 use crate::event::StoredRecord;
 use crate::limits::{DENSE_STREAMS_PART, PREFIX_LIST_BYTES_MAX, RUN_BLOCK_BYTES};
-use crate::storage::{SealedLayer, keys};
+use crate::storage::{LastBlock, SealedLayer, keys};
 
 impl Layer for SealedLayer {
     fn positions(&self) -> Range<u64> {
@@ -207,12 +207,52 @@ impl SealedLayer {
     ) -> Result<Option<StoredRecord>, ReadError> {
         let position = self.decoded(keys::read_position(value), "position of a version")?;
         let found = self.record_at_or_after(position)?;
-        let Some(stored) = found.filter(|stored| stored.first_position == position) else {
-            return Ok(None);
+        let found = found.filter(|stored| stored.first_position == position);
+        found.map(|stored| self.check_stream_record(stored, stream_id, key)).transpose()
+    }
+
+    /// Visits the records of a stream that begin at or after the version, up to the first reclaimed one. It searches the
+    /// index once, and adds no block of records to the cache.
+    pub(super) fn visit_stream(
+        &self,
+        stream_id: &str,
+        version: u64,
+        visit: &mut dyn FnMut(StoredRecord) -> ControlFlow<()>,
+    ) -> Result<(), ReadError> {
+        let first = keys::version(stream_id, version);
+        if !self.run.may_contain(keys::filter_key(&first))? {
+            return Ok(());
+        }
+        let mut last_block = LastBlock::default();
+        let mut read = |key: &[u8], value: &[u8]| {
+            if !equal_except_number(key, &first) {
+                return Ok(None);
+            }
+            let position = self.decoded(keys::read_position(value), "position of a version")?;
+            let found = self.record_beginning_at(position, &mut last_block)?;
+            found.map(|stored| self.check_stream_record(stored, stream_id, key)).transpose()
         };
+        let mut visited = Ok(());
+        self.run.visit_from(&first, &mut |key, value| match read(key, value) {
+            Ok(Some(stored)) => visit(stored),
+            ended => {
+                visited = ended.map(drop);
+                ControlFlow::Break(())
+            }
+        })?;
+        visited
+    }
+
+    /// Compares a record with its key in the index of versions.
+    fn check_stream_record(
+        &self,
+        stored: StoredRecord,
+        stream_id: &str,
+        key: &[u8],
+    ) -> Result<StoredRecord, ReadError> {
         let same = stored.record.stream_id() == stream_id
             && keys::trailing_number(key) == Some(stored.first_version);
-        self.decoded(same.then_some(Some(stored)), "position of a version")
+        self.decoded(same.then_some(stored), "position of a version")
     }
 
     fn decoded<T>(&self, value: Option<T>, what: &'static str) -> Result<T, ReadError> {

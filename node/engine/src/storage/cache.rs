@@ -11,6 +11,8 @@ use quick_cache::sync::{Cache, DefaultLifecycle};
 use quick_cache::{OptionsBuilder, Weighter};
 
 use super::entries::Entries;
+use super::stream_cache::StreamCache;
+use crate::event::StoredRecord;
 
 /// Few enough that each shard has many blocks to choose from, and enough that concurrent readers rarely share
 /// one.
@@ -37,6 +39,8 @@ pub(super) enum Block {
     Entries(Arc<Entries>),
     /// A page of a filter.
     Filter(Bytes),
+    /// See [`StreamCache`].
+    Stream(Arc<[StoredRecord]>),
 }
 
 #[derive(Debug, Clone)]
@@ -47,6 +51,7 @@ impl Weighter<BlockKey, Block> for ByBytes {
         let bytes = match block {
             Block::Entries(entries) => entries.memory_bytes(),
             Block::Filter(bits) => bits.len(),
+            Block::Stream(records) => records.iter().map(StreamCache::bytes_of).sum(),
         };
         (bytes + BLOCK_OVERHEAD_BYTES) as u64
     }
@@ -146,11 +151,16 @@ impl BlockCache {
     }
 
     pub(super) fn get(&self, file: u64, offset: u64) -> Option<Block> {
-        let found = self.blocks.get(&BlockKey { file, offset });
+        let found = self.find(file, offset);
         if found.is_none() {
             self.missed.fetch_add(1, Ordering::Relaxed);
         }
         found
+    }
+
+    /// Like [`Self::get`], for an entry whose absence does not cause a read by itself.
+    pub(super) fn find(&self, file: u64, offset: u64) -> Option<Block> {
+        self.blocks.get(&BlockKey { file, offset })
     }
 
     pub(super) fn insert(&self, file: u64, offset: u64, block: Block) {

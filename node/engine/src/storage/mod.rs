@@ -24,6 +24,7 @@ mod identity;
 mod increment;
 pub mod keys;
 mod names;
+pub mod pauses;
 mod records;
 mod recovery;
 mod reports;
@@ -31,6 +32,7 @@ mod run;
 mod sealed;
 mod standby;
 mod store;
+mod stream_cache;
 mod table;
 mod terms;
 #[cfg(test)]
@@ -52,6 +54,7 @@ pub use guard::Poison;
 pub use identity::{FORMAT_VERSION, Identity, Origin};
 pub use increment::Increment;
 pub use names::LOG_FOLDER;
+pub(crate) use records::LastBlock;
 pub use records::{Amount, RecordsEntries, RecordsReader, RecordsSummary, RecordsWriter};
 pub use recovery::Recovery;
 pub use run::{RunEntries, RunReader, RunWriter};
@@ -62,6 +65,7 @@ pub use store::{
     Reclaimed, RemovedPart, RemovedPartOf, SealHash, SealInput, SealedFile, Share, Staged, Store,
     StoreError,
 };
+pub(crate) use stream_cache::StreamCache;
 pub use table::{DigestCheck, DigestChecks, Summary};
 pub use terms::EntryMark;
 pub(crate) use waiting::read_lock;

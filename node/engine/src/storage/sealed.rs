@@ -4,7 +4,7 @@ use std::ops::{ControlFlow, Range};
 use std::sync::{Arc, OnceLock};
 
 use super::error::ReadError;
-use super::records::RecordsReader;
+use super::records::{LastBlock, RecordsReader};
 use super::run::RunReader;
 use crate::event::StoredRecord;
 use crate::limits::{START_CHECK_FILES_MAX, UNSTAMPED_RUN_CHECK_BYTES_MAX};
@@ -102,6 +102,16 @@ impl SealedLayer {
             }
         }
         Ok(None)
+    }
+
+    /// The record that begins at `position`. Its block is not added to the cache.
+    pub(crate) fn record_beginning_at(
+        &self,
+        position: u64,
+        last: &mut LastBlock,
+    ) -> Result<Option<StoredRecord>, ReadError> {
+        let index = self.records.partition_point(|file| file.positions.end <= position);
+        self.records.get(index).map_or(Ok(None), |file| file.reader.beginning_at(position, last))
     }
 
     /// Visits records, from the one that [`Self::record_at_or_after`] returns, until `visit` breaks or a

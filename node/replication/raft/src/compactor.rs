@@ -24,6 +24,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::fetcher::Rewriting;
 use super::intake::{DiskLevel, Intake};
+use super::pacing::Paced;
 use super::state_machine::SharedEngine;
 
 /// Merges runs and reclaims space.
@@ -287,7 +288,17 @@ impl Compactor {
             return Ok(false);
         }
         let (store, began) = (self.store.with_reserve(leave), Instant::now());
-        match self.offload.run_in_background(move || store.merge(&plan)).await {
+        let late_from = plan.seals.end() + limits::PACED_MERGE_LAG_SEALS;
+        let paced = Paced {
+            store: self.store.clone(),
+            intake: Arc::clone(&self.intake),
+            bytes: plan.bytes(),
+            is_late: move |store: &Store| {
+                store.are_merges_interrupted()
+                    || store.checkpoint().is_some_and(|it| it.seal >= late_from)
+            },
+        };
+        match paced.run(&self.offload, move || store.merge(&plan)).await {
             // A reclaim may free the space.
             Err(error) if error.is_temporary() => {
                 tracing::warn!(%error, "a merge is postponed");

@@ -17,6 +17,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub use full::Full;
 pub use memory::MemoryGate;
 use parking_lot::Mutex;
+use reckon_base::memory::Pressure;
+use reckon_base::slices::Load;
 use reckon_engine::engine::FeatureLevel;
 use reckon_engine::storage::{Checkpoint, blocking};
 use reckon_log::files::Space;
@@ -157,6 +159,15 @@ impl Intake {
     /// The feature level of the store.
     pub fn level(&self) -> FeatureLevel {
         blocking::read(&self.engine).level()
+    }
+
+    /// The load for seals and merges. A backlog begins while there is still room for the appends during a seal.
+    pub fn load(&self) -> Load {
+        let unsealed = self.unsealed();
+        let has_backlog = unsealed.active + unsealed.frozen >= self.options.unsealed_bytes_max / 2
+            || self.memory.pressure() > Pressure::Normal
+            || *self.disk_level.borrow() > DiskLevel::Enough;
+        Load { appended: unsealed.active, has_backlog }
     }
 
     pub const fn options(&self) -> &Options {

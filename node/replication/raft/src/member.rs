@@ -18,6 +18,7 @@ use openraft::metrics::{RaftMetrics, WaitError};
 use reckon_base::limits;
 use reckon_base::offload::Offload;
 use reckon_base::opaque::Opaque;
+use reckon_base::seals::Seals;
 use reckon_engine::engine::StateReader;
 use reckon_engine::storage::{Identity, Origin, Recovery, Store, blocking};
 use reckon_log::LogStore;
@@ -38,7 +39,6 @@ use crate::prefetcher::Prefetcher;
 use crate::proposer::Proposer;
 use crate::reads::ReadIndexes;
 use crate::role_changes::RoleChanges;
-use crate::seals::Seals;
 use crate::state_machine::{Applied, SharedEngine};
 use crate::{RaftCore, membership};
 

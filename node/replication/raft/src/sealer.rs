@@ -16,6 +16,7 @@ use openraft::metrics::Metric;
 use reckon_base::limits;
 use reckon_base::metrics::StorageMetrics;
 use reckon_base::offload::Offload;
+use reckon_base::seals::Seals;
 use reckon_engine::engine::Sealing;
 use reckon_engine::storage::{Checkpoint, Store, StoreError, blocking};
 use reckon_log::LogStore;
@@ -25,7 +26,7 @@ use tokio::time::Instant;
 
 use super::RaftCore;
 use super::intake::{DiskLevel, Intake};
-use super::seals::Seals;
+use super::pacing::Paced;
 use super::sends::SnapshotSends;
 use super::snapshot::{encode_membership, log_id};
 use super::state_machine::SharedEngine;
@@ -111,7 +112,13 @@ impl Sealer {
                 store.seal(input)
             };
             let sealed = if is_calm {
-                self.offload.run_in_background(write).await
+                let paced = Paced {
+                    store: self.store.clone(),
+                    intake: Arc::clone(&self.intake),
+                    bytes: sealing.overlay.bytes(),
+                    is_late: move |_: &Store| began.elapsed() >= limits::PACED_SEAL_MAX,
+                };
+                paced.run(&self.offload, write).await
             } else {
                 self.offload.run(write).await
             };

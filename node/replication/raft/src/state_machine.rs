@@ -12,6 +12,7 @@ use reckon_base::dedicated_thread::DedicatedThread;
 use reckon_base::limits;
 use reckon_base::offload::Offload;
 use reckon_base::recent_misses::RecentMisses;
+use reckon_base::seals::Seals;
 use reckon_engine::engine::{Engine, FeatureLevel, has_scavenge};
 use reckon_engine::storage::{Store, blocking};
 use reckon_log::types::{Entry, Group, LogId, StoredMembership, TypeConfig};
@@ -19,7 +20,6 @@ use tokio::sync::{mpsc, watch};
 
 use super::applier::Applier;
 use super::sealer::Frozen;
-use super::seals::Seals;
 use super::snapshot::{self, NotInstalled, SnapshotData, decode_membership, log_id};
 
 /// The engine, shared with readers: apply writes, and reads fetch bounded pages.

@@ -13,6 +13,8 @@ pub mod pace;
 pub mod planted;
 pub mod rate;
 pub mod recent_misses;
+pub mod seals;
+pub mod slices;
 pub mod supervise;
 pub mod task;
 pub mod undecided;

@@ -18,6 +18,7 @@ mod imports;
 mod keys;
 mod links;
 mod memory;
+mod multiplexer;
 mod observed;
 mod process;
 mod scavenges;
@@ -43,6 +44,7 @@ pub use imports::ImportMetrics;
 pub use keys::KeyMetrics;
 pub use links::LinkMetrics;
 pub use memory::MemoryMetrics;
+pub use multiplexer::MultiplexerMetrics;
 pub use observed::{AppendObserved, ReadConsistency, ReadKind, ReadObserved};
 use parking_lot::Mutex;
 use prometheus::core::{AtomicU64, GenericGauge, GenericGaugeVec};
@@ -319,6 +321,7 @@ struct Inner {
     stalled: Gauge,
     replica_lag: Gauge,
     upcasts: UpcastMetrics,
+    multiplexer: MultiplexerMetrics,
     connections: ConnectionMetrics,
     discovery: DiscoveryMetrics,
     imports: ImportMetrics,
@@ -384,6 +387,7 @@ impl Metrics {
             stalled: STALLED.register(&registry),
             replica_lag: REPLICA_LAG.register(&registry),
             upcasts: UpcastMetrics::new(&registry),
+            multiplexer: MultiplexerMetrics::new(&registry),
             connections: ConnectionMetrics::new(&registry),
             discovery: DiscoveryMetrics::new(&registry),
             imports: ImportMetrics::new(&registry),
@@ -420,6 +424,7 @@ impl Metrics {
             &archives::ALL,
             &backups::ALL,
             &upcasts::ALL,
+            &multiplexer::ALL,
             &changes::ALL,
             &connections::ALL,
             &discovery::ALL,
@@ -538,6 +543,11 @@ impl Metrics {
     /// The metrics of aggregations.
     pub fn aggregates(&self) -> &AggregateMetrics {
         &self.0.aggregates
+    }
+
+    /// The metrics of multiplexed calls.
+    pub fn multiplexer(&self) -> &MultiplexerMetrics {
+        &self.0.multiplexer
     }
 
     /// The metrics of upcasts.

@@ -9,7 +9,6 @@ mod gaps;
 mod links;
 mod scavenge;
 mod schemas;
-mod silence;
 mod snapshots;
 mod stall_guard;
 mod streams;

@@ -130,6 +130,7 @@ impl HasAction for v1::StopLinkRequest { const ACTION: Action = Action::LinkWrit
 impl HasAction for v1::DeleteLinkRequest { const ACTION: Action = Action::LinkWrite; }
 impl HasAction for v1::LinkInfoRequest { const ACTION: Action = Action::LinkRead; }
 demands! { LinkInfoRequest => |_, holder| holder.require(Self::ACTION, Store); }
+demands! { MultiplexRequest => |_, _| Ok(()); }
 impl HasAction for v1::ScavengeRequest { const ACTION: Action = Action::StreamDelete; }
 impl HasAction for v1::SetRetentionRequest { const ACTION: Action = Action::StreamDelete; }
 impl HasAction for v1::GetRetentionRequest { const ACTION: Action = Action::ClusterRead; }

@@ -108,6 +108,10 @@ audited "/reckon.v1.Links/Stop" stop(::reckon_api::v1::StopLinkRequest) -> ::rec
 audited "/reckon.v1.Links/Delete" delete(::reckon_api::v1::DeleteLinkRequest) -> ::reckon_api::v1::DeleteLinkResponse;
 unary "/reckon.v1.Links/Info" info(::reckon_api::v1::LinkInfoRequest) -> ::reckon_api::v1::LinkInfoResponse;
 } };
+(Multiplexer for $service:ty, $class:ident) => { $crate::implement_service! {
+$service, $class, multiplexer_server, Multiplexer, MultiplexerServer;
+duplex "/reckon.v1.Multiplexer/Multiplex" multiplex(::tonic::Streaming<::reckon_api::v1::MultiplexRequest>) -> $crate::answer::Pages<::reckon_api::v1::MultiplexResponse> as MultiplexStream;
+} };
 (Scavenge for $service:ty, $class:ident) => { $crate::implement_service! {
 $service, $class, scavenge_server, Scavenge, ScavengeServer;
 audited "/reckon.v1.Scavenge/Run" run(::reckon_api::v1::ScavengeRequest) -> ::reckon_api::v1::ScavengeResponse;

@@ -9,6 +9,7 @@
     "reckon.v1.Health",
     "reckon.v1.Keys",
     "reckon.v1.Links",
+    "reckon.v1.Multiplexer",
     "reckon.v1.Scavenge",
     "reckon.v1.Schemas",
     "reckon.v1.Security",

@@ -13,6 +13,11 @@ pub fn of(metadata: &MetadataMap, default: Duration) -> Instant {
     StepDeadline::of(metadata, default).next()
 }
 
+/// Returns the time that a request has on this node, if its client waits for `asked`.
+pub fn time_for(asked: Option<Duration>, default: Duration) -> Duration {
+    asked.map_or(default, reserve_answer_time).min(TIMEOUT_MAX)
+}
+
 /// The deadline of work in many steps. Without a deadline of the caller, the default timeout applies to each step.
 #[derive(Debug, Clone, Copy)]
 pub struct StepDeadline {
@@ -23,13 +28,13 @@ pub struct StepDeadline {
 impl StepDeadline {
     pub fn of(metadata: &MetadataMap, default: Duration) -> Self {
         let asked = metadata.get("grpc-timeout").and_then(|value| parse(value.to_str().ok()?));
-        let asked = asked.map(|it| Instant::now() + reserve_answer_time(it).min(TIMEOUT_MAX));
+        let asked = asked.map(|it| Instant::now() + time_for(Some(it), default));
         Self { asked, default }
     }
 
     /// The deadline of a step that begins now.
     pub fn next(self) -> Instant {
-        self.asked.unwrap_or_else(|| Instant::now() + self.default.min(TIMEOUT_MAX))
+        self.asked.unwrap_or_else(|| Instant::now() + time_for(None, self.default))
     }
 }
 

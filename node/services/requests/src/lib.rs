@@ -27,6 +27,7 @@ pub mod prepare;
 pub mod refusals;
 pub mod revocations;
 pub mod routes;
+pub mod silence;
 pub mod stall;
 pub mod traced;
 pub mod turn;

@@ -6,6 +6,7 @@
 //!
 //! - `data`: messages may contain events, and calls are refused above the limit of connections.
 //! - `control`: messages are small, and calls are also answered above that limit.
+//! - `carrier`: like `data`, but a call carries small requests of other services. Only these have spans.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -32,6 +33,9 @@ pub const SERVICES: &[&str] = include!("../generated/services.rs");
 /// The largest message of a service of the class `data`.
 pub const DATA_MESSAGE_BYTES_MAX: usize = reckon_base::limits::CLIENT_MESSAGE_BYTES_MAX;
 
+/// The largest request of a service of the class `carrier`.
+pub const CARRIER_REQUEST_BYTES_MAX: usize = reckon_base::limits::MULTIPLEXED_REQUEST_BYTES_MAX;
+
 /// The services that were added so far.
 #[derive(Debug)]
 pub struct ClientRoutes {
@@ -45,6 +49,7 @@ pub struct ClientRoutes {
 enum Class {
     Control,
     Data,
+    Carrier,
 }
 
 /// A server that tonic has generated.
@@ -91,6 +96,11 @@ impl ClientRoutes {
         self.add(AnyServer::generated(server), Class::Data);
     }
 
+    /// Adds a service of the class `carrier`.
+    pub fn add_carrier(&mut self, server: impl GrpcServer<Future = HttpAnswer>) {
+        self.add(AnyServer::generated(server), Class::Carrier);
+    }
+
     /// Puts a server of another protocol behind the same checks as a service of the class `data`.
     pub fn guarded<S: GrpcServer>(&self, server: S) -> impl GrpcServer + use<S> {
         Traced(self.guard.authenticate(ConnectionLimit::new(server, &self.metrics)))
@@ -114,6 +124,10 @@ impl ClientRoutes {
                 let server = LeaderHint { server, node: self.node.clone() };
                 let server = ConnectionLimit::new(server, &self.metrics);
                 AnyServer::new(name, Traced(self.guard.authenticate(server)))
+            }
+            Class::Carrier => {
+                let server = ConnectionLimit::new(server, &self.metrics);
+                AnyServer::new(name, self.guard.authenticate(server))
             }
         });
     }
@@ -158,6 +172,11 @@ macro_rules! implement_service {
             $server
                 .max_decoding_message_size($crate::routes::DATA_MESSAGE_BYTES_MAX)
                 .max_encoding_message_size($crate::routes::DATA_MESSAGE_BYTES_MAX),
+        )
+    };
+    (@add carrier, $routes:ident, $server:expr) => {
+        $routes.add_carrier(
+            $server.max_decoding_message_size($crate::routes::CARRIER_REQUEST_BYTES_MAX),
         )
     };
     (

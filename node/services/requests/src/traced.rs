@@ -34,13 +34,10 @@ where
     }
 
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
-        let method = || request.uri().path().trim_start_matches('/').to_owned();
         let parent = || TraceParent::of_header(request.headers().get(TRACE_HEADER)?.as_bytes());
-        let Some(mut span) = Span::begin(method, SpanKind::Server, parent) else {
+        let Some(mut span) = begin_call(request.uri().path(), parent) else {
             return Either::Left(self.0.call(request));
         };
-        span.set("rpc.system.name", "grpc");
-        span.set("rpc.method", method());
         request.headers_mut().insert(TRACE_HEADER, span.context().to_header());
         let answering = self.0.call(request);
         Either::Right(Box::pin(async move {
@@ -51,6 +48,15 @@ where
             Ok(answer)
         }))
     }
+}
+
+/// Begins the span of a call to the method with this path.
+pub fn begin_call(path: &str, parent: impl FnOnce() -> Option<TraceParent>) -> Option<Span> {
+    let method = || path.trim_start_matches('/').to_owned();
+    let mut span = Span::begin(method, SpanKind::Server, parent)?;
+    span.set("rpc.system.name", "grpc");
+    span.set("rpc.method", method());
+    Some(span)
 }
 
 /// Adds the reason of a refusal. Only a fault of the store makes the span fail: a conflict is an ordinary answer.

@@ -9,6 +9,7 @@ use reckon_api::v1::cluster_client::ClusterClient;
 use reckon_api::{Client, Reason, v1};
 use reckon_security::files;
 use reckon_security::limits::LEEWAY_SECONDS;
+use reckon_testkit::multiplexed_call::MultiplexedCall;
 use reckon_testkit::{Ports, append, command_line, eventually};
 use serde_json::json;
 use tempfile::TempDir;
@@ -136,6 +137,9 @@ async fn sidecar_hides_the_leader_and_names_its_failure() {
     append_one(&sidecar.client(Credentials::default())).await;
     let channel =
         Endpoint::from_shared(format!("http://{}", sidecar.address)).unwrap().connect_lazy();
+    let mut call = MultiplexedCall::open(channel.clone(), tonic::Request::new(())).await.unwrap();
+    let appended = call.append(&append("orders", &Uuid::now_v7().to_string(), "{}")).await;
+    assert_eq!((appended.unwrap().is_some(), call.leader.as_str()), (true, ""));
     let mut streams = v1::streams_client::StreamsClient::new(channel);
     let request = v1::AppendBatchRequest {
         traceparent: String::new(),

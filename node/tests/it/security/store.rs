@@ -15,8 +15,6 @@ use reckon_security::files;
 use reckon_testkit::{DEADLINE, NodeProcess, Store, eventually};
 use ring::signature::{Ed25519KeyPair, KeyPair as _};
 use serde_json::{Value, json};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::TcpStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Request, Status};
 use uuid::Uuid;
@@ -197,11 +195,7 @@ impl SecureStore {
 
     /// The HTTP answer with the metrics of a node.
     pub async fn metrics(&self, index: usize) -> String {
-        let mut stream = TcpStream::connect(("127.0.0.1", self.node(index).http)).await.unwrap();
-        stream.write_all(b"GET /metrics HTTP/1.0\r\n\r\n").await.unwrap();
-        let mut text = String::new();
-        stream.read_to_string(&mut text).await.unwrap();
-        text
+        self.node(index).metrics().await
     }
 }
 

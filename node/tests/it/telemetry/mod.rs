@@ -9,6 +9,7 @@ use std::sync::Arc;
 use collector::Collector;
 use reckon_api::trace::TraceParent;
 use reckon_api::{Reason, v1};
+use reckon_testkit::multiplexed_call::{MultiplexedCall, append_item};
 use reckon_testkit::{
     NodeProcess, Store, append, command_line, eventually, one_node, read_all, reckon, reckon_fails,
 };
@@ -118,6 +119,16 @@ async fn one_trace_leads_from_append_to_sink() {
     let path = collector.path(header(1, "traceparent").span_id, SAMPLED.span_id).await;
     let appends = ["reckon.v1.Streams/Append", "reckon.append", "reckon.append"];
     assert_eq!(path, [&appends[..], &["reckon.deliver"]].concat());
+
+    let mut headers = tonic::Request::new(());
+    let of_call = TraceParent { flags: 1, ..UNSAMPLED };
+    headers.metadata_mut().insert("traceparent", of_call.to_string().parse().unwrap());
+    let mut call = MultiplexedCall::open(learner.channel(), headers).await.unwrap();
+    assert!(call.confirmation.traced);
+    let item = append_item(&new_append("orders"));
+    call.exchange(v1::MultiplexedItem { traceparent: SAMPLED.to_string(), ..item }).await.unwrap();
+    let stored = contexts(leader).await[2].unwrap();
+    assert_eq!(collector.path(stored.span_id, SAMPLED.span_id).await, appends);
     assert!(collector.spans.lock().iter().all(|span| span.trace_id == SAMPLED.trace_id));
     eventually("the logs arrive", || async {
         let logs = collector.logs.lock();

@@ -1,6 +1,7 @@
 """The blocking client."""
 
 import inspect
+import os
 import sys
 import threading
 import time
@@ -10,20 +11,25 @@ from contextlib import contextmanager
 from functools import wraps
 from queue import Empty, SimpleQueue
 from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
+from weakref import WeakSet
 
 import grpc
 from google.protobuf.message import Message
 
-from ._channels import Channels, Lease
-from ._core import cursors
+from ._channels import Channels
+from ._core import cursors, limits
 from ._core.changes import ChangeBatch
 from ._core.consumer import NotAwaitedError
 from ._core.encoding import Encoder
 from ._core.errors import UnavailableError
 from ._core.events import Event
+from ._core.multiplexed_items import MultiplexedItems
 from ._core.operations import Operations
 from ._core.transport import Call, Headers, Mailbox, T, find_method
 from ._core.url import parse_url
+from ._lease import Lease
+from ._multiplexer import Receive
+from .v1.multiplexer_pb2 import MultiplexRequest, MultiplexResponse
 
 P = ParamSpec("P")
 C = TypeVar("C")
@@ -109,6 +115,7 @@ class Client:
     def __init__(self, url: str, *, encoder: Encoder | None = None) -> None:
         parsed = parse_url(url)
         self._transport = _Transport(parsed, grpc.insecure_channel, grpc.secure_channel)
+        _transports.add(self._transport)
         self._operations = Operations(self._transport, parsed.timeout_s, encoder)
 
     append = _block(Operations.append)
@@ -145,6 +152,7 @@ class Client:
         """Closes the connection. Running and later calls raise `ReckonError`."""
         self._transport.is_closed = True
         self._transport.close_obsolete()
+        self._transport.end_multiplexed()
 
     def __enter__(self) -> Self:
         return self
@@ -162,9 +170,17 @@ class _Transport(Channels[grpc.Channel]):
             raise lease.record_failure(status) from None
         return answer, call.initial_metadata() or ()
 
-    async def open(self, request: Message, headers: Headers) -> Call:
+    async def open_single(self, request: Message, headers: Headers) -> Call:
         self.close_obsolete()
         return _Call(self.lease(), request, headers)
+
+    def open_multiplexed(self, lease: Lease[grpc.Channel], items: MultiplexedItems, timeout_s: float) -> Receive:
+        call = lease.bind(MultiplexRequest())(iter(lambda: _run(items.take_request()), None), timeout=timeout_s)
+
+        async def receive() -> MultiplexResponse | None:
+            return next(call, None)
+
+        return receive
 
     async def resolve(self, result: T | Awaitable[T]) -> T:
         if inspect.iscoroutine(result):
@@ -193,6 +209,29 @@ class _Transport(Channels[grpc.Channel]):
     def close_obsolete(self) -> None:
         for channel in self.take_obsolete():
             channel.close()
+
+    async def close_unused(self) -> None:
+        self.close_obsolete()
+
+    def end_multiplexed(self) -> None:
+        """Ends the multiplexed calls, and waits for their threads."""
+        for worker in self.multiplexer.end_calls():
+            if isinstance(worker, threading.Thread) and worker is not threading.current_thread():
+                worker.join(limits.MULTIPLEX_END_S)
+
+
+_transports: WeakSet[_Transport] = WeakSet()
+
+
+def _prepare_fork() -> None:
+    """gRPC skips its own preparation while a thread is in a call, and then fails in the child."""
+    for transport in list(_transports):
+        transport.end_multiplexed()
+
+
+if hasattr(os, "register_at_fork"):
+    # The child has none of the threads, and their locks may be taken.
+    os.register_at_fork(before=_prepare_fork, after_in_child=_transports.clear)
 
 
 class _Mailbox:

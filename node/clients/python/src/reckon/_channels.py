@@ -5,22 +5,23 @@ import time
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Iterable
 from contextlib import suppress
-from dataclasses import dataclass, field
-from typing import Any, Generic, Self, TypeVar
+from functools import partial
+from typing import Any, Generic
 
 import grpc
 import grpc.aio
 from google.protobuf.message import Message
 
 from ._core import limits
-from ._core.calls import needs_new_connection
-from ._core.errors import NotSentError, ReckonError, convert_status
-from ._core.transport import find_method
+from ._core.errors import NotSentError, ReckonError
+from ._core.multiplexed_items import MultiplexedItems
+from ._core.short_read import ShortReadCall
+from ._core.transport import Call, Headers, Mailbox
 from ._core.url import Url
 from ._credentials import load_credentials
-from .v1.streams_pb2 import CheckExpressionRequest
-
-C = TypeVar("C")
+from ._lease import C, Connection, Lease
+from ._multiplexer import Multiplexer, Receive
+from .v1.streams_pb2 import AppendRequest, AppendResponse, CheckExpressionRequest, ReadRequest
 
 # The client address of the leader, in the answer to a forwarded append.
 _LEADER_HEADER = "reckon-leader"
@@ -42,48 +43,6 @@ _OPTIONS: dict[str, int | str] = {
 }
 
 
-@dataclass(eq=False)
-class _Connection(Generic[C]):
-    channel: C
-    leases: set[object] = field(default_factory=set)
-    is_retired: bool = False
-
-
-class Lease(Generic[C]):
-    """Keeps a channel open for a call. It takes no lock, because the garbage collector may release it."""
-
-    def __init__(self, connection: _Connection[C]) -> None:
-        self.channel = connection.channel
-        self._connection = connection
-        connection.leases.add(self)
-
-    def bind(self, request: Message, *, as_stream: bool = False) -> Any:
-        """Returns the function of gRPC that sends this request."""
-        method = find_method(request)
-        sides = as_stream or method.streams_requests, method.streams_responses
-        kind = "_".join("stream" if many else "unary" for many in sides)
-        return getattr(self.channel, kind)(method.path, type(request).SerializeToString, method.response.FromString)
-
-    def record_failure(self, status: grpc.RpcError) -> ReckonError:
-        error = convert_status(status)
-        if self in self._connection.leases and needs_new_connection(error):
-            self._connection.is_retired = True
-        return error
-
-    def release(self, *, has_failed: bool = False) -> None:
-        if has_failed:
-            self._connection.is_retired = True
-        self._connection.leases.discard(self)
-
-    def __enter__(self) -> Self:
-        return self
-
-    def __exit__(self, kind: object, error: object, traceback: object) -> None:
-        if isinstance(error, grpc.RpcError):
-            self.record_failure(error)
-        self.release()
-
-
 class Channels(ABC, Generic[C]):
     """A retired channel stays open until its other calls have ended."""
 
@@ -91,12 +50,13 @@ class Channels(ABC, Generic[C]):
         load_credentials(url)
         self.is_closed = False
         self._url, self._open_plain, self._open_secure = url, open_plain, open_secure
-        self._current: _Connection[C] | None = None
+        self._current: Connection[C] | None = None
         self._address_index = -1
         self._probe: object = None
         self._probe_due_s = 0.0
-        self._connections: list[_Connection[C]] = []
+        self._connections: list[Connection[C]] = []
         self._lock = threading.Lock()
+        self.multiplexer = Multiplexer(self, url.timeout_s)
 
     def lease(self) -> Lease[C]:
         with self._lock:
@@ -104,17 +64,40 @@ class Channels(ABC, Generic[C]):
                 raise ReckonError("the client is closed")
             if self._current is None or self._current.is_retired:
                 self._address_index = (self._address_index + 1) % len(self._url.addresses)
-                self._current = _Connection(self._open(self._address_index))
+                self._current = Connection(self._open(self._address_index))
                 self._connections.append(self._current)
             return Lease(self._current)
 
     async def call(self, request: Message, timeout_s: float) -> Any:
+        if self._url.multiplex and isinstance(request, AppendRequest):
+            began_s = time.monotonic()
+            result = await self.multiplexer.exchange(request, timeout_s)
+            if result is not None:
+                return AppendResponse.FromString(result)
+            timeout_s = max(timeout_s - (time.monotonic() - began_s), 0)
         with self.lease() as lease:
             answer, headers = await self.call_on(lease, request, timeout_s)
         for name, value in headers:
-            if name == _LEADER_HEADER and value in self._url.addresses:
-                self._follow_leader(self._url.addresses.index(value))
+            if name == _LEADER_HEADER:
+                self.follow_leader(value)
         return answer
+
+    async def open(self, request: Message, headers: Headers) -> Call:
+        if self._url.multiplex and isinstance(request, ReadRequest) and not headers:
+            return ShortReadCall(partial(self.multiplexer.exchange, request), partial(self.open_single, request, ()))
+        return await self.open_single(request, headers)
+
+    @abstractmethod
+    async def open_single(self, request: Message, headers: Headers) -> Call: ...
+
+    @abstractmethod
+    def open_multiplexed(self, lease: Lease[C], items: MultiplexedItems, timeout_s: float) -> Receive: ...
+
+    @abstractmethod
+    def open_mailbox(self) -> Mailbox[Any]: ...
+
+    def open_reply(self) -> Mailbox[Any]:
+        return self.open_mailbox()
 
     @abstractmethod
     async def call_on(self, lease: Lease[C], request: Message, timeout_s: float) -> tuple[Any, Iterable[Any]]:
@@ -123,6 +106,10 @@ class Channels(ABC, Generic[C]):
     @abstractmethod
     def start_background(self, coroutine: Coroutine[Any, Any, None]) -> object: ...
 
+    @abstractmethod
+    async def close_unused(self) -> None:
+        """Closes the channels of `take_obsolete`."""
+
     def take_obsolete(self) -> list[C]:
         """Returns the channels that the caller has to close."""
         with self._lock:
@@ -130,19 +117,23 @@ class Channels(ABC, Generic[C]):
             self._connections = [it for it in self._connections if it not in obsolete]
             return [it.channel for it in obsolete]
 
-    def _follow_leader(self, index: int) -> None:
+    def follow_leader(self, address: str) -> None:
+        """Moves later calls to the leader if the URL has its address."""
+        if address not in self._url.addresses:
+            return
+        index = self._url.addresses.index(address)
         with self._lock:
             if self._current and index != self._address_index and time.monotonic() >= self._probe_due_s:
                 self._probe_due_s = time.monotonic() + limits.LEADER_PROBE_INTERVAL_S
                 self._probe = self.start_background(self._move_if_reachable(self._current, index))
 
-    async def _move_if_reachable(self, origin: _Connection[C], index: int) -> None:
+    async def _move_if_reachable(self, origin: Connection[C], index: int) -> None:
         """The probe has no effect, and needs no right. A closed channel raises `ValueError` or `UsageError`."""
         with suppress(ReckonError, ValueError, grpc.aio.UsageError):
             with self._lock:
                 if self.is_closed:
                     return
-                leader = _Connection(self._open(index), is_retired=True)
+                leader = Connection(self._open(index), is_retired=True)
                 self._connections.append(leader)
                 lease = Lease(leader)
             with lease:

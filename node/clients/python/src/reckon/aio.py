@@ -11,15 +11,19 @@ import grpc
 import grpc.aio
 from google.protobuf.message import Message
 
-from ._channels import Channels, Lease
+from ._channels import Channels
 from ._core import limits
 from ._core.changes import Changes
 from ._core.cursors import Events
 from ._core.encoding import Encoder
 from ._core.errors import UnavailableError
+from ._core.multiplexed_items import MultiplexedItems
 from ._core.operations import Operations
 from ._core.transport import Call, Headers, Mailbox, T, find_method, is_task_cancelled
 from ._core.url import parse_url
+from ._lease import Lease
+from ._multiplexer import Receive
+from .v1.multiplexer_pb2 import MultiplexRequest, MultiplexResponse
 
 __all__ = ["Changes", "Client", "Events", "connect"]
 
@@ -40,14 +44,17 @@ class Client(Operations):
     @asynccontextmanager
     async def channel(self) -> AsyncIterator[grpc.aio.Channel]:
         """Lends the current channel, with its credentials, to the stubs of `reckon.v1`. Their calls are not retried."""
-        await self._transport.close_obsolete()
+        await self._transport.close_unused()
         with self._transport.lease() as lease:
             yield lease.channel
 
     async def close(self) -> None:
         """Closes the connection. Running and later calls raise `ReckonError`."""
         self._transport.is_closed = True
-        await self._transport.close_obsolete()
+        await self._transport.close_unused()
+        # The event loop may end next, and would warn of pending tasks.
+        if tasks := [it for it in self._transport.multiplexer.end_calls() if isinstance(it, asyncio.Task)]:
+            await asyncio.wait(tasks)
 
     async def __aenter__(self) -> Self:
         return self
@@ -58,7 +65,7 @@ class Client(Operations):
 
 class _Transport(Channels[grpc.aio.Channel]):
     async def call_on(self, lease: Lease[grpc.aio.Channel], request: Message, timeout_s: float) -> tuple[Any, Any]:
-        await self.close_obsolete()
+        await self.close_unused()
         try:
             call = lease.bind(request)(request, timeout=timeout_s)
             return await call, await call.initial_metadata()
@@ -70,9 +77,25 @@ class _Transport(Channels[grpc.aio.Channel]):
                 raise
             raise UnavailableError("the call was cancelled") from None
 
-    async def open(self, request: Message, headers: Headers) -> Call:
-        await self.close_obsolete()
+    async def open_single(self, request: Message, headers: Headers) -> Call:
+        await self.close_unused()
         return _Call(self.lease(), request, headers)
+
+    def open_multiplexed(self, lease: Lease[grpc.aio.Channel], items: MultiplexedItems, timeout_s: float) -> Receive:
+        async def take_requests() -> AsyncIterator[MultiplexRequest]:
+            while request := await items.take_request():
+                yield request
+                # A message costs as much as several items, so further callers get time to add theirs.
+                if items.unanswered > limits.SEND_LOOP_ITERATIONS:
+                    await self.let_send()
+
+        call = lease.bind(MultiplexRequest())(take_requests(), timeout=timeout_s)
+
+        async def receive() -> MultiplexResponse | None:
+            response = await call.read()
+            return response if isinstance(response, MultiplexResponse) else None
+
+        return receive
 
     async def resolve(self, result: T | Awaitable[T]) -> T:
         if isinstance(result, Future):
@@ -85,6 +108,9 @@ class _Transport(Channels[grpc.aio.Channel]):
     def open_mailbox(self) -> Mailbox[Any]:
         return _Mailbox()
 
+    def open_reply(self) -> Mailbox[Any]:
+        return _Reply()
+
     async def let_send(self) -> None:
         for _ in range(limits.SEND_LOOP_ITERATIONS):
             await asyncio.sleep(0)
@@ -95,7 +121,7 @@ class _Transport(Channels[grpc.aio.Channel]):
     def now_s(self) -> float:
         return time.monotonic()
 
-    async def close_obsolete(self) -> None:
+    async def close_unused(self) -> None:
         for channel in self.take_obsolete():
             await channel.close()
 
@@ -110,6 +136,30 @@ class _Mailbox:
     async def take(self, timeout_s: float | None) -> object:
         async with asyncio.timeout(timeout_s):
             return await self._items.get()
+
+
+class _Reply:
+    """A mailbox for one item. It costs a third of a queue."""
+
+    def __init__(self) -> None:
+        self._item: asyncio.Future[object] = asyncio.Future()
+
+    def put(self, item: object) -> None:
+        if not self._item.done():
+            self._item.set_result(item)
+
+    async def take(self, timeout_s: float | None) -> object:
+        if timeout_s is None:
+            return await self._item
+        timer = self._item.get_loop().call_later(timeout_s, self._expire)
+        try:
+            return await self._item
+        finally:
+            timer.cancel()
+
+    def _expire(self) -> None:
+        if not self._item.done():
+            self._item.set_exception(TimeoutError())
 
 
 class _Call:

@@ -11,6 +11,7 @@ export * from "./reckon/v1/health_pb.js";
 export * from "./reckon/v1/keys_pb.js";
 export * from "./reckon/v1/links_pb.js";
 export * from "./reckon/v1/memory_pb.js";
+export * from "./reckon/v1/multiplexer_pb.js";
 export * from "./reckon/v1/registry_pb.js";
 export * from "./reckon/v1/rights_pb.js";
 export * from "./reckon/v1/scavenge_pb.js";

@@ -4,7 +4,7 @@ import { tracer } from "./tracing.js";
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { test } from "node:test";
+import { test, type TestContext } from "node:test";
 import {
   connect,
   IncompleteHistoryError,
@@ -25,22 +25,56 @@ const shared = JSON.parse(readFileSync("../service-cases.json", "utf8")) as {
 };
 
 test("client passes the shared cases", { timeout: 240_000 }, async (t) => {
+  const { url, store } = await start(t, "false");
+  await checkCases(t, store, "case");
+  assert.equal(await countItems(url), 0);
+});
+
+test("client passes the shared cases multiplexed", { timeout: 240_000 }, async (t) => {
+  const { url, store } = await start(t, "true");
+  // These reads keep the client busy, also during the slow cases.
+  let reads = 0;
+  const background = setInterval(() => {
+    reads++;
+    void inSpan(() => assert.rejects(store.read("absent").toArray()));
+  }, 10);
+  await checkCases(t, store, "item").finally(() => clearInterval(background));
+  assert.ok((await countItems(url)) > reads + 100);
+});
+
+async function start(t: TestContext, multiplex: string) {
   const node = await startNode();
-  const store = connect(`${node.url}?timeout=1m`, { encoder });
+  const store = connect(`${node.url}?timeout=1m&multiplex=${multiplex}`, { encoder });
   t.after(() => store.close());
   t.after(node.stop);
+  return { url: node.url, store };
+}
+
+/** The number of requests that the node has executed in multiplexed calls. */
+async function countItems(url: string): Promise<number> {
+  const metrics = await fetch(`http://127.0.0.1:${Number(new URL(url).port) + 2}/metrics`);
+  return Number(/items_total\{outcome="executed".* (\d+)/.exec(await metrics.text())?.[1]);
+}
+
+/** Under a tracer, only a request within a span is multiplexed. */
+function inSpan<T>(work: () => Promise<T>): Promise<T> {
+  return tracer.startActiveSpan("step", (span) => work().finally(() => span.end()));
+}
+
+/** Each run needs a new prefix, because a process does not repeat its warnings about a stream. */
+async function checkCases(t: TestContext, store: Client, prefix: string): Promise<void> {
   const warnings = new Set<string>();
   t.mock.method(process, "emitWarning", (text: string) =>
     warnings.add(`!${Object.entries(shared.warnings).find(([, pattern]) => text.match(pattern))?.[0] ?? text}`),
   );
   for (const [index, { name, steps }] of shared.cases.entries())
     await t.test(name, async () => {
-      const verbs = defineSteps(store, `case-${index}`);
+      const verbs = defineSteps(store, `${prefix}-${index}`);
       for (const step of steps) {
         const [given = "", expected = ""] = step.split(/ > ?/);
         const [verb = "", ...words] = given.split(" ");
         warnings.clear();
-        const result = await find(verbs, verb)(...words).catch(nameRefusal);
+        const result = await inSpan(() => find(verbs, verb)(...words)).catch(nameRefusal);
         const pattern = expected.replace(/[.+?^${}()|[\]\\]/g, "\\$&").replaceAll("*", ".*");
         const actual = [result ?? [], ...warnings].flat().map(String).join(" ");
         assert.match(actual, new RegExp(`^${pattern}$`, "s"), `${step}, but got: ${actual}`);
@@ -50,7 +84,7 @@ test("client passes the shared cases", { timeout: 240_000 }, async (t) => {
     for (let seed = 0; seed < 2 * KINDS.length; seed++)
       assert.ok((await checkHistory(store, seed)) > 0 || seed % KINDS.length >= 3, `seed ${seed} has used no snapshot`);
   });
-});
+}
 
 function find<T>(known: Record<string, T>, word: string): T {
   assert.ok(word in known, `${word} is unknown`);

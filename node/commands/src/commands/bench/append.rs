@@ -51,7 +51,7 @@ impl AppendArgs {
         }
         let ways = clients.iter().map(|client| {
             Ok(match (self.kurrentdb, self.unary) {
-                (false, true) => Way::Unary(client.clone()),
+                (false, true) => Way::Unary(client.clone().without_multiplexing()),
                 (false, false) => Way::Batch(client.appender()),
                 (true, true) => Way::KurrentUnary(KurrentDb::beside(client)?),
                 (true, false) => Way::KurrentBatch(KurrentDb::beside(client)?.batch()),

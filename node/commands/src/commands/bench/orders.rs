@@ -1,4 +1,4 @@
-//! The workloads `orders` and `commands`: the load of an ordinary service. It makes one call for each operation, has
+//! The workloads `orders` and `commands`: the load of an ordinary service. It awaits each operation, has
 //! random event ids, names its streams by UUID, and reads a stream before it appends to it.
 
 use std::sync::atomic::{AtomicU64, Ordering};

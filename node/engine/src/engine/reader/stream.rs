@@ -1,6 +1,7 @@
 //! Reads of one stream.
 
 use super::StateReader;
+use super::cached::VersionRange;
 use super::decryption::Decrypter;
 use super::gather::Batch;
 use crate::engine::error::ReadError;
@@ -59,6 +60,8 @@ impl StateReader {
         let mut decrypter = Decrypter::new(self);
         let mut events = Vec::new();
         let mut at = Some(from).filter(|&from| !direction.before(to, from));
+        // No later record of the stream is older than this time.
+        let mut earliest_us = if head.first_version == 0 { head.first_epoch_us } else { 0 };
         while let Some(version) = at {
             let others = page.events_left() as u64 - 1;
             let page_end = match direction {
@@ -66,7 +69,8 @@ impl StateReader {
                 Direction::Backward => version.saturating_sub(others),
             };
             let stream_id = read.stream_id;
-            let walk = StreamWalk { stream_id, head, from: version, to, page_end, direction };
+            let walk =
+                StreamWalk { stream_id, head, from: version, to, page_end, direction, earliest_us };
             let batch = self.gather_stream(&walk)?;
             for readable in &batch.records {
                 readable.put_events(direction, None, &mut events);
@@ -84,6 +88,7 @@ impl StateReader {
                 }
             }
             at = batch.next;
+            earliest_us = batch.records.last().map_or(earliest_us, |it| it.stored.epoch_us);
             if page.events_left() == 0 {
                 break;
             }
@@ -105,12 +110,9 @@ impl StateReader {
                 return gather([frozen.as_ref() as &dyn Layer], walk);
             }
         }
-        if let Some(batch) = walk.gather_last_record(&view.layers)? {
-            return Ok(batch);
-        }
         let batch = match walk.direction {
-            Direction::Forward => gather(view.layers.ascending_since(walk.earliest_us()), walk),
-            Direction::Backward => gather(view.layers.newest_first(), walk),
+            Direction::Forward => walk.gather_with_cache(&view.layers),
+            Direction::Backward => walk.gather_sealed(&view.layers),
         }?;
         if !batch.records.is_empty() {
             return Ok(batch);
@@ -143,6 +145,8 @@ struct StreamWalk<'a> {
     /// The last version that fits into the page.
     page_end: u64,
     direction: Direction,
+    /// In a forward walk, no record is older than this time.
+    earliest_us: u64,
 }
 
 impl StreamWalk<'_> {
@@ -152,9 +156,54 @@ impl StreamWalk<'_> {
         Ok(found.is_some_and(|stored| stored.has_version(self.from)))
     }
 
-    /// No record of the stream is older than this time.
-    const fn earliest_us(&self) -> u64 {
-        if self.head.first_version == 0 { self.head.first_epoch_us } else { 0 }
+    /// Like [`Self::gather_sealed`], for a forward walk. A short one takes its records from the cache of streams.
+    fn gather_with_cache(&self, layers: &Layers) -> Result<Batch, ReadError> {
+        let is_short = self.to - self.from < READ_BATCH_RECORDS_MAX as u64;
+        // The events of one moment are adjacent, and the head leads to their block.
+        let is_scattered = self.head.first_epoch_us != self.head.last_epoch_us;
+        let Some(cache) = layers.stream_cache().filter(|_| is_short && is_scattered) else {
+            return self.gather_sealed(layers);
+        };
+        let cached = cache.get(self.stream_id);
+        let cached = cached.as_deref().unwrap_or_default();
+        if let Some(batch) = self.gather_cached(cached) {
+            return Ok(batch);
+        }
+        let range = VersionRange {
+            stream_id: self.stream_id,
+            from: self.from,
+            to: self.to.min(self.page_end),
+        };
+        let loaded = range.load(layers.sealed_since(self.earliest_us), cached)?;
+        match loaded.and_then(|records| self.gather_cached(&cache.set(&records))) {
+            Some(batch) => Ok(batch),
+            None => self.gather_sealed(layers),
+        }
+    }
+
+    /// `None`: the records lack the first version of the walk.
+    fn gather_cached(&self, records: &[StoredRecord]) -> Option<Batch> {
+        let mut batch = Batch { next: Some(self.from), ..Batch::default() };
+        let first = records.partition_point(|stored| stored.last_version() < self.from);
+        batch.records.reserve(records.len() - first);
+        for stored in &records[first..] {
+            let Some(version) = batch.next.filter(|next| *next <= self.page_end) else { break };
+            if !self.add(&mut batch, stored.clone(), version) {
+                break;
+            }
+        }
+        (!batch.records.is_empty()).then_some(batch)
+    }
+
+    /// The next records of a walk that does not begin in an overlay.
+    fn gather_sealed(&self, layers: &Layers) -> Result<Batch, ReadError> {
+        if let Some(batch) = self.gather_last_record(layers)? {
+            return Ok(batch);
+        }
+        match self.direction {
+            Direction::Forward => gather(layers.ascending_since(self.earliest_us), self),
+            Direction::Backward => gather(layers.newest_first(), self),
+        }
     }
 
     /// The last record of the stream, if the walk begins in it. The head has its position, so no run is searched.

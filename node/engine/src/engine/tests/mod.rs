@@ -1,6 +1,7 @@
 //! Tests of single decisions and reads of the engine. Long random histories are in `tests/it/engine_model`.
 
 mod appends;
+mod cached_streams;
 mod causation;
 mod closure;
 mod conditions;

@@ -18,6 +18,7 @@ mod writer;
 
 pub(super) use encoding::{read_epoch_us, read_note};
 pub(super) use join::{JoinError, RecordsJoiner};
+pub(crate) use reader::LastBlock;
 pub use reader::{RecordsEntries, RecordsReader};
 pub use writer::{RecordsSummary, RecordsWriter};
 

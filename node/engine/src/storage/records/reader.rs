@@ -1,6 +1,7 @@
 //! Reads a record file.
 
 use std::ops::{ControlFlow, Range};
+use std::sync::Arc;
 
 use bytes::Bytes;
 
@@ -17,6 +18,10 @@ use crate::event::{CorruptRecord, StoredRecord};
 pub struct RecordsReader {
     table: TableReader,
 }
+
+/// The block of the previous record, which may also have the next one.
+#[derive(Debug, Default)]
+pub(crate) struct LastBlock(Option<Arc<Entries>>);
 
 impl RecordsReader {
     /// Creates a reader for a file with a size of `bytes`. It does not open the file yet.
@@ -49,6 +54,24 @@ impl RecordsReader {
             ControlFlow::Break(())
         })?;
         Ok(found)
+    }
+
+    /// The record that begins at `position`. Its block is not added to the cache.
+    pub(crate) fn beginning_at(
+        &self,
+        position: u64,
+        last: &mut LastBlock,
+    ) -> Result<Option<StoredRecord>, ReadError> {
+        let key = encoding::key(position);
+        let find = |LastBlock(block): &LastBlock| {
+            let entries = block.as_ref()?;
+            Some(self.record(entries, entries.slot_of(&key)?))
+        };
+        if let Some(found) = find(last) {
+            return found.map(Some);
+        }
+        *last = LastBlock(self.table.block_of(&key)?);
+        find(last).transpose()
     }
 
     /// Visits records, from the one that [`Self::at_or_after`] returns, until `visit` breaks or the block

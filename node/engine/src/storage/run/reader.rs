@@ -182,6 +182,10 @@ impl RunReader {
         self.table.confirm_digest()
     }
 
+    pub(in super::super) fn files(&self) -> &Files {
+        self.table.files()
+    }
+
     pub(crate) fn release_filter(&self) {
         self.table.release_filter();
     }

@@ -194,6 +194,11 @@ impl Store {
         Interruption { _held: Arc::clone(&self.shared.interruptions) }
     }
 
+    /// Whether a running merge would end with an error at its next step.
+    pub fn are_merges_interrupted(&self) -> bool {
+        self.shared.check_merging().is_err()
+    }
+
     /// Executes a merge. After an error the state is unchanged. A retryable error can be tried again. Merges of other
     /// seals may run at the same time.
     pub fn merge(&self, plan: &MergePlan) -> Result<(), StoreError> {

@@ -7,6 +7,7 @@ use ring::digest;
 
 use super::super::checkpoint::FileMeta;
 use super::super::names::{self, Stamp};
+use super::super::pauses;
 use super::super::table::Summary;
 use super::super::volume::{Volume as _, VolumeFile};
 use super::parts::Parts;
@@ -155,6 +156,7 @@ impl Shared {
         let mut offset = 0;
         while offset < bytes {
             self.check_running()?;
+            pauses::offer();
             let length = buffer.len().min(usize::try_from(bytes - offset).unwrap_or(usize::MAX));
             let piece = &mut buffer[..length];
             let taken = file.read_at(offset, piece).and_then(|()| take(offset, piece));

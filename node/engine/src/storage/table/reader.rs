@@ -81,6 +81,13 @@ impl TableReader {
         Ok(entries.slot_of(key).map(|slot| entries.shared_value(slot)))
     }
 
+    /// The only block that can have a key. It is not added to the cache.
+    pub fn block_of(&self, key: &[u8]) -> Result<Option<Arc<Entries>>, ReadError> {
+        let Some(root) = self.footer()?.entries_root else { return Ok(None) };
+        let leaf = self.leaf_of(root, key)?;
+        leaf.map(|leaf| self.load(BlockKind::Entries, leaf, |_| false)).transpose()
+    }
+
     /// The first entry whose key is at or above `key`.
     pub fn first_from(&self, key: &[u8]) -> Result<Option<Found>, ReadError> {
         self.seek_key(key, true)
@@ -299,7 +306,7 @@ impl TableReader {
     ) -> Result<Arc<Entries>, ReadError> {
         match self.cache().get(self.file.number, handle.offset) {
             Some(Block::Entries(entries)) => return Ok(entries),
-            Some(Block::Filter(_)) => {
+            Some(_) => {
                 return Err(self.damaged(handle.offset, "an index entry refers to a filter page"));
             }
             None => {}
@@ -319,7 +326,7 @@ impl TableReader {
     fn filter_at(&self, handle: Handle) -> Result<Bytes, ReadError> {
         match self.cache().get(self.file.number, handle.offset) {
             Some(Block::Filter(bits)) => return Ok(bits),
-            Some(Block::Entries(_)) => {
+            Some(_) => {
                 return Err(self.damaged(
                     handle.offset,
                     "a filter's index entry refers to a block of entries",
@@ -335,6 +342,10 @@ impl TableReader {
 
     fn footer(&self) -> Result<&Footer, ReadError> {
         Ok(&self.file.end()?.footer)
+    }
+
+    pub fn files(&self) -> &Files {
+        &self.file.files
     }
 
     fn cache(&self) -> &BlockCache {

@@ -8,6 +8,7 @@ use super::super::block::{self, BlockKind, Encoder, Handle};
 use super::super::entries::{Entries, EntriesBuilder};
 use super::super::error::WriteError;
 use super::super::filter::FilterBuilder;
+use super::super::pauses;
 use super::super::volume::{Volume, VolumeFile};
 use super::footer::{FOOTER_BYTES, Footer, Kind, PROPERTIES_BYTES};
 use super::index::IndexBuilder;
@@ -174,6 +175,8 @@ pub(super) struct BlockWriter {
     pending: Vec<u8>,
     /// The size of the file, including pending bytes.
     offset: u64,
+    /// The size at the last sync.
+    synced: u64,
     digest: Digest,
     quick_digest: blake3::Hasher,
 }
@@ -187,6 +190,7 @@ impl BlockWriter {
             encoder: Encoder::default(),
             pending: Vec::with_capacity(WRITE_BYTES + WRITE_BYTES / 4),
             offset: 0,
+            synced: 0,
             digest: Digest(digest::Context::new(&digest::SHA256)),
             quick_digest: blake3::Hasher::new(),
         })
@@ -210,8 +214,13 @@ impl BlockWriter {
 
     fn add_block(&mut self, handle: Handle) -> Result<Handle, WriteError> {
         self.offset += u64::from(handle.bytes);
+        let is_paced = pauses::offer();
         if self.pending.len() >= WRITE_BYTES {
             self.flush()?;
+            if is_paced && self.offset - self.synced >= limits::PACED_SYNC_BYTES {
+                self.file.sync_data().map_err(WriteError::io(&self.path))?;
+                self.synced = self.offset;
+            }
         }
         Ok(handle)
     }

@@ -5,13 +5,13 @@ use std::sync::Arc;
 use openraft::ServerState;
 use reckon_api::v1;
 use reckon_base::limits;
+use reckon_base::seals::Seal;
 use reckon_engine::storage::FORMAT_VERSION;
 
 use super::Node;
 use crate::recovery::fenced_member::FencedMember;
 use reckon_raft::Member;
 use reckon_raft::new_epoch;
-use reckon_raft::seals::Seal;
 
 impl Node {
     /// The status of this node and its store, with sizes. Reads the sizes of files.

@@ -145,6 +145,19 @@ pub const REFUSED_SEAL_INTERVAL: Duration = Duration::from_secs(1);
 pub const ROOM_SEAL_INTERVAL_IDLE: Duration = Duration::from_secs(10);
 /// A seal that begins this long after the previous one has a low priority: memory fills slowly then.
 pub const CALM_SEAL_INTERVAL: Duration = Duration::from_secs(3);
+/// Beside appends, such a seal and each merge run for one slice, and then pause. So they take about four times as long.
+pub const PACED_SLICE: Duration = Duration::from_micros(500);
+pub const PACED_PAUSE: Duration = Duration::from_micros(1_500);
+/// They run without pauses after this time without an append.
+pub const PACED_IDLE_AFTER: Duration = Duration::from_millis(100);
+/// Voters begin in this many turns. A turn lasts as long as paced work of that size, up to a limit.
+pub const PACED_TURNS: usize = 3;
+pub const PACED_BYTES_PER_SECOND: u64 = 48 << 20;
+pub const PACED_TURN_MAX: Duration = Duration::from_secs(2);
+/// A seal runs without pauses after this time, because a backup or a checkpoint may wait for it.
+pub const PACED_SEAL_MAX: Duration = Duration::from_secs(8);
+/// A merge runs without pauses once it lags by this many seals. Each further run slows down appends and reads.
+pub const PACED_MERGE_LAG_SEALS: u64 = 2;
 /// Time between two attempts to seal while the disk is full.
 pub const SEAL_RETRY_DELAY: Duration = Duration::from_millis(500);
 

@@ -199,13 +199,14 @@ pub struct ReadObserved {
     since: Instant,
     kind: ReadKind,
     consistency: ReadConsistency,
-    outcome: &'static str,
+    /// `None`: the read does not count.
+    outcome: Option<&'static str>,
 }
 
 impl ReadObserved {
     pub(super) fn begin(metrics: Metrics, kind: ReadKind, consistency: ReadConsistency) -> Self {
         metrics.0.reads_in_flight.with([kind.label()]).inc();
-        Self { metrics, since: Instant::now(), kind, consistency, outcome: CANCELLED }
+        Self { metrics, since: Instant::now(), kind, consistency, outcome: Some(CANCELLED) }
     }
 
     /// Counts events that were sent to the client.
@@ -216,14 +217,19 @@ impl ReadObserved {
     /// Finishes the measurement: the whole answer was sent, or the read ended with this error.
     pub fn finish<T>(mut self, answer: &Result<T, Status>) {
         match answer {
-            Ok(_) => self.outcome = OK,
+            Ok(_) => self.outcome = Some(OK),
             Err(status) => {
                 let labels = [self.kind.label(), reason(status)];
                 self.metrics.0.read_failures.with(labels).inc();
                 self.metrics.count_refusal(status);
-                self.outcome = outcome(status);
+                self.outcome = Some(outcome(status));
             }
         }
+    }
+
+    /// Ends the measurement of a read that the client repeats in another call.
+    pub fn discard(mut self) {
+        self.outcome = None;
     }
 }
 
@@ -232,7 +238,8 @@ impl Drop for ReadObserved {
         let inner = &self.metrics.0;
         let kind = self.kind.label();
         inner.reads_in_flight.with([kind]).dec();
-        let labels = [kind, self.consistency.label(), self.outcome];
+        let Some(outcome) = self.outcome else { return };
+        let labels = [kind, self.consistency.label(), outcome];
         inner.read_duration.with(labels).observe(self.since.elapsed().as_secs_f64());
     }
 }

@@ -53,31 +53,51 @@ pub(super) struct PageSource<R> {
     pub read: R,
 }
 
-impl<R, E: EventForm> PageSource<R>
-where
-    R: Fn(&StateReader, u64, usize) -> Result<SentPage<E>, Status> + Send + Sync + 'static,
+/// Reads a page from a version or position on, with at most a number of events.
+pub(super) trait ReadPage<E>:
+    Fn(&StateReader, u64, usize) -> Result<SentPage<E>, Status> + Send + Sync + 'static
 {
+}
+
+impl<E, R> ReadPage<E> for R where
+    R: Fn(&StateReader, u64, usize) -> Result<SentPage<E>, Status> + Send + Sync + 'static
+{
+}
+
+impl<R> PageSource<R> {
+    /// Whether the first page is the complete answer.
+    pub fn is_last<E>(&self, first: &SentPage<E>) -> bool {
+        first.next.is_none() || first.events.len() as u64 >= self.limit
+    }
+
+    /// Ends a read that has only this page.
+    pub fn finish<E>(self, observed: ReadObserved, page: SentPage<E>) -> ReadBatch<E> {
+        observed.events(page.events.len());
+        observed.finish(&Ok(()));
+        let failures = self.filter.and_then(|filter| filter.take_failures());
+        let notes =
+            v1::EventBatch { upcast_revisions: page.revisions, ..page.gap.to_batch(failures) };
+        ReadBatch { events: page.events, notes }
+    }
+
     /// Streams the header and the first page, which were read together, then the further pages. The slot is kept until
     /// the stream ends or is dropped.
-    pub fn stream<T: Send + 'static>(
+    pub fn stream<E: EventForm, T: Send + 'static>(
         self,
         slot: OwnedSemaphorePermit,
         observed: ReadObserved,
         header: T,
         first: SentPage<E>,
         batch: impl Fn(ReadBatch<E>) -> T + Send + Sync + 'static,
-    ) -> Pages<T> {
-        if first.next.is_none() || first.events.len() as u64 >= self.limit {
+    ) -> Pages<T>
+    where
+        R: ReadPage<E>,
+    {
+        if self.is_last(&first) {
             // A complete answer needs no task, and leaves in one frame.
-            observed.events(first.events.len());
-            observed.finish(&Ok(()));
-            let failures = self.filter.and_then(|filter| filter.take_failures());
-            let notes = v1::EventBatch {
-                upcast_revisions: first.revisions,
-                ..first.gap.to_batch(failures)
-            };
-            let is_empty = first.events.is_empty() && notes == v1::EventBatch::default();
-            let events = (!is_empty).then(|| batch(ReadBatch { events: first.events, notes }));
+            let whole = self.finish(observed, first);
+            let is_empty = whole.events.is_empty() && whole.notes == v1::EventBatch::default();
+            let events = (!is_empty).then(|| batch(whole));
             return Box::pin(stream::iter([header].into_iter().chain(events).map(Ok)));
         }
         let (answer, pages) = Answer::new(limits::READ_PAGES_AHEAD_MAX);
@@ -95,14 +115,17 @@ where
         pages
     }
 
-    async fn answer<T: Send + 'static>(
+    async fn answer<E: EventForm, T: Send + 'static>(
         self,
         answer: &Answer<T>,
         observed: &ReadObserved,
         header: T,
         first: SentPage<E>,
         batch: impl Fn(ReadBatch<E>) -> T,
-    ) -> Result<(), Stop> {
+    ) -> Result<(), Stop>
+    where
+        R: ReadPage<E>,
+    {
         answer.send(header).await?;
         let read = Arc::new(self.read);
         let take_failures = || self.filter.as_ref()?.take_failures();

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use reckon_api::v1;
+use reckon_base::limits;
 use reckon_base::metrics::{ReadKind, ReadObserved};
 use reckon_data::schemas::upcast::Upcaster;
 use reckon_engine::engine::{Direction, Page, ReadError, StateReader};
@@ -10,11 +11,13 @@ use reckon_requests::answer::Pages;
 use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::wire::Positions;
 use reckon_requests::{admission, wire};
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::time::Instant;
 use tonic::{Request, Status};
 
 use super::StreamsService;
 use super::event_form::{EventForm, ReadBatch};
-use super::pages::{PageSource, SentPage, page_events_max};
+use super::pages::{PageSource, ReadPage, SentPage, page_events_max};
 use super::scan::Scan;
 use super::stream_part::StreamPart;
 use crate::gaps::{Coverage, Gap, Gaps, resumed_since};
@@ -41,7 +44,39 @@ impl StreamsService {
     ) -> Result<Pages<T>, Status> {
         let deadline = self.admission.deadline(&request);
         let is_resumed = resumed_since(request.metadata()).is_some();
-        let request = request.into_inner();
+        let paging = Paging { is_resumed, bytes_max: limits::READ_PAGE_BYTES_MAX };
+        let OpenedRead { slot, observed, header, first, pages } =
+            self.open_read(request.into_inner(), deadline, paging).await?;
+        Ok(pages.stream(slot, observed, of_header(header), first, of_batch))
+    }
+
+    /// Like `Read`, if the answer fits into one page of `bytes_max`. `None`: it is longer.
+    pub async fn read_short(
+        &self,
+        request: v1::ReadRequest,
+        deadline: Instant,
+        bytes_max: usize,
+    ) -> Result<Option<v1::ShortRead>, Status> {
+        let paging = Paging { is_resumed: false, bytes_max };
+        let OpenedRead { observed, header, first, pages, .. } =
+            self.open_read::<v1::Event>(request, deadline, paging).await?;
+        // The last event of a page may have any size.
+        let bytes: usize = first.events.iter().map(|it| it.data.len() + it.metadata.len()).sum();
+        if !pages.is_last(&first) || bytes > bytes_max {
+            observed.discard();
+            return Ok(None);
+        }
+        let events = pages.finish(observed, first).into();
+        Ok(Some(v1::ShortRead { header: Some(header), events: Some(events) }))
+    }
+
+    /// Admits the read of a stream, and reads its header and its first page.
+    async fn open_read<E: EventForm>(
+        &self,
+        request: v1::ReadRequest,
+        deadline: Instant,
+        paging: Paging,
+    ) -> Result<OpenedRead<E, impl ReadPage<E> + use<E>>, Status> {
         wire::check_stream_id(&request.stream_id)?;
         wire::check_revisions_of(&request)?;
         let direction = wire::direction(request.direction)?;
@@ -70,7 +105,8 @@ impl StreamsService {
                     }
                     Err(status) => return Ok(Err(status)),
                 };
-                part.with_deleted = is_resumed;
+                part.with_deleted = paging.is_resumed;
+                part.page_bytes_max = paging.bytes_max;
                 let mut first =
                     first_page(part.begin(reader, start)?, limit, |from, events_max| {
                         part.page(reader, from, events_max).map(&*convert_first)
@@ -100,7 +136,7 @@ impl StreamsService {
                 part.page(reader, from, events_max).map(&*convert)
             },
         };
-        Ok(pages.stream(slot, observed, of_header(header), first, of_batch))
+        Ok(OpenedRead { slot, observed, header, first, pages })
     }
 
     pub(super) fn read_all(
@@ -177,6 +213,22 @@ impl StreamsService {
         };
         Ok(pages.stream(slot, observed, of_header(header), first, of_batch))
     }
+}
+
+#[derive(Clone, Copy)]
+struct Paging {
+    /// The read continues a broken call.
+    is_resumed: bool,
+    bytes_max: usize,
+}
+
+/// The read of a stream after its first page.
+struct OpenedRead<E, R> {
+    slot: OwnedSemaphorePermit,
+    observed: ReadObserved,
+    header: v1::ReadHeader,
+    first: SentPage<E>,
+    pages: PageSource<R>,
 }
 
 /// A read of all streams, and its gaps.

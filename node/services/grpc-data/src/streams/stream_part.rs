@@ -25,6 +25,7 @@ pub(crate) struct StreamPart {
     has_removed: bool,
     /// Whether a deletion counts as a removal: a bound is a removed version, or the call continues a broken one.
     pub with_deleted: bool,
+    pub page_bytes_max: usize,
 }
 
 impl StreamPart {
@@ -51,6 +52,7 @@ impl StreamPart {
             times,
             has_removed,
             with_deleted: false,
+            page_bytes_max: limits::READ_PAGE_BYTES_MAX,
         })
     }
 
@@ -148,7 +150,7 @@ impl StreamPart {
             last,
             direction,
             events_max,
-            bytes_max: limits::READ_PAGE_BYTES_MAX,
+            bytes_max: self.page_bytes_max,
         };
         let page = reader.read_stream(&read).map_err(wire::read_failed)?;
         let end = if direction == Direction::Forward { last } else { first };

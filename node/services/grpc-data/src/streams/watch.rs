@@ -12,13 +12,13 @@ use reckon_engine::engine::{FeatureLevel, NoticeScope};
 use reckon_member::node::Node;
 use reckon_raft::Member;
 use reckon_requests::answer::{Answer, Pages, Unread};
+use reckon_requests::silence::with_repetitions;
 use reckon_requests::{admission, consistency, level, wire};
 use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Request, Status};
 use v1::watch_response::Message;
 
 use super::StreamsService;
-use crate::silence::with_repetitions;
 use crate::stall_guard::StallGuard;
 
 /// An open watch.

@@ -16,6 +16,7 @@ use reckon_requests::decide::Arrival;
 use reckon_requests::forward::{Leader, Route, deadline_exceeded};
 use reckon_requests::guard::Permit;
 use reckon_requests::refusals::IntoStatus as _;
+use reckon_requests::silence::with_repetitions;
 use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::{forward, level, wire};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
@@ -30,7 +31,6 @@ use super::definitions::find;
 use super::lease::{ConsumerLease, Messages};
 use super::on_leader::{Leading, client};
 use super::pulse::{before_silence, with_pulses};
-use crate::silence::with_repetitions;
 use crate::stall_guard::{StallGuard, end_with};
 
 impl SubscriptionsService {

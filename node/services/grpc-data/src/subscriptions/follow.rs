@@ -18,6 +18,7 @@ use reckon_engine::filter::selector::{Interest, Selector, SelectorKind};
 use reckon_member::node::Node;
 use reckon_raft::Member;
 use reckon_requests::answer::Pages;
+use reckon_requests::silence::{silence_ticks, with_repetitions};
 use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::{admission, consistency, wire};
 use tokio::sync::OwnedSemaphorePermit;
@@ -29,7 +30,6 @@ use v1::follow_response::Message;
 use super::SubscriptionsService;
 use super::cursor::{Cursor, WirePage};
 use crate::gaps::{Gap, resumed_since};
-use crate::silence::{silence_ticks, with_repetitions};
 use crate::stall_guard::StallGuard;
 
 impl SubscriptionsService {

@@ -70,6 +70,13 @@ impl<M: HasAction> Demand for Streaming<M> {
     }
 }
 
+/// Each item needs the rights of its own method.
+impl Demand for Streaming<v1::MultiplexRequest> {
+    fn check(&self, holder: Holder<'_>) -> Checked {
+        v1::MultiplexRequest::default().check(holder)
+    }
+}
+
 macro_rules! demands {
     ($($($message:ident),+ => |$request:pat_param, $holder:pat_param| $check:expr;)+) => {$($(
         impl Demand for v1::$message {

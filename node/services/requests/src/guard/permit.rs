@@ -46,6 +46,25 @@ impl Permit {
         self.renew(identified)
     }
 
+    /// Whether the policy is unchanged and the token is still valid.
+    pub fn is_current(&self) -> bool {
+        self.guard.callers.is_current(&self.caller)
+    }
+
+    /// Like [`Self::refresh`], but cheap while the permit is current.
+    pub async fn refresh_if_outdated(&mut self) -> Result<(), Status> {
+        if self.is_current() {
+            return Ok(());
+        }
+        Box::pin(self.refresh()).await
+    }
+
+    /// The permit for a request that this call carries. The audit log names the method of that request.
+    #[must_use]
+    pub fn for_method(&self, method: &'static str) -> Self {
+        Self { call: Call { method, is_forwarded: false, ..self.call }, ..self.clone() }
+    }
+
     /// Refuses a token whose revocation this member has applied. The lease notices that only a moment later.
     pub async fn check_revocations(&self) -> Result<(), Status> {
         let checked = self.guard.callers.check_revocations(&self.caller).await;

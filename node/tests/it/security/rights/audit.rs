@@ -3,14 +3,15 @@
 use std::process::Command;
 
 use prost::Message as _;
-use reckon_api::v1;
 use reckon_api::v1::streams_client::StreamsClient;
+use reckon_api::{Reason, v1};
 use reckon_security::files;
-use reckon_testkit::eventually;
+use reckon_testkit::multiplexed_call::MultiplexedCall;
+use reckon_testkit::{DEADLINE, eventually};
 use serde_json::{Value, json};
 
 use super::methods::call;
-use super::{CHECKOUT, CHECKOUT_POLICY, append, definition, start};
+use super::{CHECKOUT, CHECKOUT_POLICY, append, definition, refusal, start};
 use crate::security::store::{SecureStore, Signer, account_claims, with_token};
 
 const PLANTED: &str = "planted-secret";
@@ -50,6 +51,36 @@ async fn receiving_node_audits_deletions_and_refusals() {
         assert!(line["user"]["extra"]["tokenID"][0].is_string(), "{line}");
     }
     assert_eq!(lines_of_streams(&store, leader).await, Vec::<Value>::new());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn items_are_checked_and_audited_like_calls() {
+    let mut store = start(1, CHECKOUT_POLICY).await;
+    let headers = with_token((), &store.token(CHECKOUT));
+    let mut call = MultiplexedCall::open(store.channel(0), headers).await.unwrap();
+    let read = |name: &str| v1::ReadRequest { stream_id: name.to_owned(), ..Default::default() };
+    let denied = Some(Reason::InsufficientPermissions);
+    assert_eq!(refusal(call.append(&append("salaries")).await), denied);
+    assert_eq!(refusal(call.read(&read("salaries")).await), denied);
+    assert!(call.append(&append("orders-1")).await.unwrap().is_some());
+    assert!(call.read(&read("orders-1")).await.unwrap().is_some());
+    let audited = eventually("both refusals are audited", || async {
+        let log = store.log(0);
+        let lines = log.lines().filter(|line| line.contains("stream/salaries"));
+        Some(lines.map(str::to_owned).collect::<Vec<_>>()).filter(|lines| lines.len() == 2)
+    })
+    .await;
+    assert!(
+        audited[0].contains("Streams/Append") && audited[1].contains("Streams/Read"),
+        "{audited:?}"
+    );
+
+    store.set_policy(&CHECKOUT_POLICY.replace("orders-*", "salaries")).await;
+    let changed = async { while call.append(&append("salaries")).await.is_err() {} };
+    tokio::time::timeout(DEADLINE, changed).await.unwrap();
+    assert_eq!(refusal(call.read(&read("orders-1")).await), denied);
+    store.set_policy("").await;
+    assert_eq!(Reason::of(&call.wait_for_end().await), denied);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

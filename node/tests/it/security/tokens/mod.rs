@@ -2,6 +2,7 @@
 
 mod chains;
 mod leases;
+mod multiplexed;
 mod oidc;
 mod revocations;
 mod successors;

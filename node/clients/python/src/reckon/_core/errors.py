@@ -10,7 +10,7 @@ from grpc import RpcError, StatusCode
 
 from reckon.v1.event_pb2 import RemovedEvents
 from reckon.v1.filter_pb2 import FilterFailures
-from reckon.v1.streams_pb2 import AppendRequest
+from reckon.v1.streams_pb2 import AppendRequest, Failure
 
 # A test compares this with node/docs/reasons.md.
 RETRYABLE = {
@@ -159,6 +159,7 @@ _TYPES: dict[str | StatusCode, type[ReckonError]] = {
     StatusCode.UNAVAILABLE: UnavailableError,
     StatusCode.DEADLINE_EXCEEDED: UnavailableError,
 }
+_CODES = {code.value[0]: code for code in StatusCode}
 _BROKEN_CALL = (StatusCode.CANCELLED, StatusCode.UNKNOWN, StatusCode.INTERNAL)
 # gRPC reports only in its text that a call had no connection. Any other text counts as possibly sent.
 _NOT_CONNECTED = ("failed to connect to all addresses", "DNS resolution failed", "errors resolving")
@@ -175,14 +176,22 @@ def timed_out() -> UnavailableError:
 
 
 def convert_status(status: RpcError) -> ReckonError:
-    info, retry, code = ErrorInfo(), RetryInfo(), status.code()
     trailers: Any = status.trailing_metadata()
-    for key, value in trailers or ():
-        if key == "grpc-status-details-bin":
-            for detail in Status.FromString(value).details:
-                detail.Unpack(info)
-                detail.Unpack(retry)
-    message = status.details() or code.name
+    details = next((value for key, value in trailers or () if key == "grpc-status-details-bin"), b"")
+    return _convert(status.code(), status.details(), details)
+
+
+def convert_failure(failure: Failure) -> ReckonError:
+    return _convert(_CODES.get(failure.code, StatusCode.UNKNOWN), failure.message, failure.details)
+
+
+def _convert(code: StatusCode, message: str | None, details: bytes) -> ReckonError:
+    info = ErrorInfo()
+    retry = RetryInfo()
+    for detail in Status.FromString(details).details:
+        detail.Unpack(info)
+        detail.Unpack(retry)
+    message = message or code.name
     error: ReckonError
     if info.domain == "reckon.dev" and info.reason == "EVENTS_MISSING":
         numbers: Any = {name: int(it) for name, it in info.metadata.items() if name in ("first_version", "position")}

@@ -16,6 +16,25 @@ KEEP_ALIVE_INTERVAL_MS = 2000
 KEEP_ALIVE_TIMEOUT_MS = 3000
 # The shortest time between two attempts to move to the leader.
 LEADER_PROBE_INTERVAL_S = 10.0
+# A client opens a multiplexed call in each period in which it has this many short requests. A new call has the current
+# token, and proxies choose its node anew.
+MULTIPLEX_PERIOD_S = 1.0
+MULTIPLEX_REQUESTS_MIN = 16
+# A call without a successor takes items for this time.
+MULTIPLEX_LIFETIME_S = 2.0
+# Before a fork, the client waits at most this long for the end of such a call.
+MULTIPLEX_END_S = 1.0
+# After a failure, the client makes only single calls for a time that doubles with each further failure.
+MULTIPLEX_PAUSE_FIRST_S = 2.0
+MULTIPLEX_PAUSE_MAX_S = 60.0
+# A larger request has its own call, so that its transfer delays no other.
+ITEM_BYTES_MAX = 8 << 10
+# The items of one message. A node accepts twice their bytes.
+MESSAGE_ITEMS_MAX = 64
+# The unanswered items of a call. A node would read no further one.
+ITEMS_IN_FLIGHT_MAX = 1024
+# A call takes no more reads when the node has declined this many more than it has recently answered.
+DECLINED_READS_MAX = 8
 # A thread cannot wait for a message and for a `threading.Event` at once.
 STOP_POLL_S = 0.1
 # A reader of changes pauses for the interval between two reports, and waits for each at most for the timeout.

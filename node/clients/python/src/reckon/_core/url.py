@@ -8,7 +8,7 @@ from urllib.parse import unquote
 from . import limits
 from .errors import invalid
 
-_PARAMETERS = ("ca_file", "token_file", "certificate_file", "key_file", "server_name", "store", "timeout")
+_PARAMETERS = ("ca_file", "token_file", "certificate_file", "key_file", "server_name", "store", "timeout", "multiplex")
 _UNITS_S = {"ms": 0.001, "s": 1, "m": 60}
 
 
@@ -23,6 +23,7 @@ class Url:
     key_file: str | None = None
     server_name: str | None = None
     store: str | None = None
+    multiplex: bool = True
 
 
 def parse_url(text: str) -> Url:
@@ -49,7 +50,10 @@ def parse_url(text: str) -> Url:
     if "key_file" in values and "certificate_file" not in values:
         raise invalid("key_file", "needs certificate_file")
     timeout_s = _parse_timeout(values.pop("timeout")) if "timeout" in values else limits.TIMEOUT_DEFAULT_S
-    return Url(tuple(map(_parse_address, hosts.split(","))), scheme == "reckons" or bool(values), timeout_s, **values)
+    if (multiplex := values.pop("multiplex", "true")) not in ("true", "false"):
+        raise invalid("multiplex", f"is {multiplex!r}, but must be true or false")
+    addresses = tuple(map(_parse_address, hosts.split(",")))
+    return Url(addresses, scheme == "reckons" or bool(values), timeout_s, **values, multiplex=multiplex == "true")
 
 
 def _parse_address(text: str) -> str:

@@ -7,8 +7,9 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use reckon_base::limits;
 use reckon_engine::storage::{Checkpoint, Store};
+
+use crate::limits;
 
 /// One seal: the contents up to a position.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

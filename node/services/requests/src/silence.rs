@@ -5,12 +5,14 @@ use std::task::Poll;
 use futures::{StreamExt as _, stream};
 use reckon_api::v1;
 use reckon_base::limits::STREAM_SILENCE_INTERVAL;
-use reckon_requests::answer::Pages;
 use tokio::time::{Instant, Interval, MissedTickBehavior, interval_at};
+
+use crate::answer::Pages;
 
 /// A message of a stream without an end.
 pub trait Repeat: Clone + Send + 'static {
     /// The message that may follow this one any number of times.
+    #[must_use]
     fn repetition(&self) -> Self;
 }
 
@@ -35,7 +37,7 @@ pub fn with_repetitions<T: Repeat>(mut answers: Pages<T>) -> Pages<T> {
 }
 
 /// Ticks after each [`STREAM_SILENCE_INTERVAL`] from now on.
-pub(crate) fn silence_ticks() -> Interval {
+pub fn silence_ticks() -> Interval {
     let mut ticks = interval_at(Instant::now() + STREAM_SILENCE_INTERVAL, STREAM_SILENCE_INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     ticks

@@ -1,0 +1,88 @@
+// The multiplexed call against a server that fails where a test says.
+
+import assert from "node:assert/strict";
+import { test, type TestContext } from "node:test";
+import { create, fromBinary, toBinary, type MessageInitShape } from "@bufbuild/protobuf";
+import { status, type ServerDuplexStream, type StatusObject } from "@grpc/grpc-js";
+import * as v1 from "../src/gen/v1.js";
+import { connect, OutcomeUnknownError, PermissionDeniedError, type Client } from "../src/index.js";
+import { MultiplexSchedule } from "../src/multiplex-schedule.js";
+import { refusal, scripted } from "./scripted.js";
+
+type Stream = ServerDuplexStream<v1.MultiplexRequest, MessageInitShape<typeof v1.MultiplexResponseSchema>>;
+
+const DENIED = refusal(status.PERMISSION_DENIED, "INSUFFICIENT_PERMISSIONS");
+
+const appendOne = (store: Client) => store.append("s", [{ type: "T" }], { expect: "any" });
+
+/** Appends until one append is an item. Returns its outcome; the single calls from then on get `later`. */
+async function appendItem(t: TestContext, onItem: (stream: Stream) => void, later?: StatusObject) {
+  const node = { hasItem: false };
+  const { store, server } = await scripted(t, v1.Streams.method.append, [
+    (stream) => {
+      if (node.hasItem && later) stream.emit("error", later);
+      else stream.write({ lastPosition: node.hasItem ? 2n : 1n }, () => stream.end());
+    },
+  ]);
+  const serve = (stream: Stream) =>
+    stream.on("data", ({ items }: v1.MultiplexRequest) => {
+      node.hasItem ||= items.length > 0;
+      if (items.length > 0) onItem(stream);
+      else stream.write({});
+    });
+  server.register(
+    "/reckon.v1.Multiplexer/Multiplex",
+    serve,
+    (response) => Buffer.from(toBinary(v1.MultiplexResponseSchema, create(v1.MultiplexResponseSchema, response))),
+    (bytes) => fromBinary(v1.MultiplexRequestSchema, bytes),
+    "bidi",
+  );
+  for (;;) {
+    const { lastPosition } = await appendOne(store);
+    if (node.hasItem) return lastPosition;
+  }
+}
+
+test("broken call leaves the outcome unknown", async (t) => {
+  assert.equal(await appendItem(t, (stream) => stream.end()), 2n);
+  await assert.rejects(
+    appendItem(t, (stream) => stream.emit("error", DENIED), DENIED),
+    OutcomeUnknownError,
+  );
+});
+
+test("declined item has had no effect", async (t) => {
+  for (const response of [{ answers: [{}] }, { declinedFrom: 0n }])
+    await assert.rejects(
+      appendItem(t, (stream) => stream.write(response), DENIED),
+      PermissionDeniedError,
+    );
+});
+
+test("unanswered item is retried alone", async (t) => {
+  assert.equal(await appendItem(t, () => undefined), 2n);
+});
+
+test("older node gets single calls", async (t) => {
+  const { store, requests } = await scripted(t, v1.Streams.method.append, [{ answers: [{}] }]);
+  for (let count = 0; count < 100; count++) await appendOne(store);
+  assert.equal(requests.length, 100);
+});
+
+test("multiplex is true or false", () => {
+  assert.throws(() => connect("reckon://a?multiplex=no"), /multiplex is "no", but must be true or false/);
+});
+
+test("pause doubles until a call succeeds", () => {
+  const schedule = new MultiplexSchedule();
+  const opened = [];
+  for (let second = 0; second < 40; second++) {
+    for (let request = 0; request < 100; request++) {
+      if (!schedule.countRequest(second * 1000)) continue;
+      opened.push(second);
+      if (second === 30) schedule.recordSuccess(second * 1000);
+      else schedule.recordFailure(second * 1000);
+    }
+  }
+  assert.deepEqual(opened, [0, 2, 6, 14, 30, 31, 33, 37]);
+});
