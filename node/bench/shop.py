@@ -1,4 +1,4 @@
-"""The load of an ordinary service on Reckon and on a table in PostgreSQL: read an order, then append to it."""
+"""The load of an ordinary service: read an order, then append to it."""
 
 import argparse
 import json
@@ -13,7 +13,6 @@ from pathlib import Path
 from typing import NamedTuple
 
 import paired
-import postgres
 import stores
 from stores import Reckon, Report
 
@@ -92,6 +91,10 @@ def read_term(reckon: Reckon, port: int) -> int:
 
 def fill(reckon: Reckon, orders: int) -> None:
     add_orders(reckon, 0, orders)
+    settle(reckon)
+
+
+def settle(reckon: Reckon) -> None:
     reckon.run(reckon.leader, "checkpoint", "--wait", "--timeout", "5m")
     # An unfinished merge would run again after each reset, during the load.
     reckon.wait_until_idle()
@@ -115,34 +118,22 @@ def reset(reckon: Reckon, tls: bool) -> None:
 
 
 def measure_rows(options: argparse.Namespace, rows: list[Row], nodes: int, sync_delay_us: int) -> None:
-    programs, orders = None, stores.scale(options, ORDERS)
-    if "postgres" in options.peers and not (programs := postgres.find_programs()):
-        stores.report_missing_peer("postgres", "no server in /usr/lib/postgresql")
-    if not programs and not options.against:
-        return
+    orders = stores.scale(options, ORDERS)
     with ExitStack() as stack:
-        table, builds = None, []
-        if programs:
-            table = stack.enter_context(postgres.Postgres(options, programs, sync_delay_us))
-            table.fill(orders, EVENTS_PER_ORDER, standbys=nodes - 1)
-        for build, port in zip(stores.list_builds(options), FIRST_PORTS, strict=False):
+        builds = []
+        for build, port in zip(stores.list_builds(options), FIRST_PORTS, strict=True):
             builds.append(stack.enter_context(Reckon(build, nodes, port, sync_delay_us)))
             fill(builds[-1], orders)
         for row in rows:
-            peers = {}
-            if table:
-                table.reset(row.tls)
-                peers["peer=postgres:"] = partial(table.handle_commands, row.clients)
             for reckon in builds:
                 reset(reckon, row.tls)
             handle = partial(handle_commands_in_go, at_follower=row.at_follower) if row.in_go else handle_commands
-            sides = [partial(handle, reckon, orders, row.clients) for reckon in builds]
-            for pair in paired.pair_up(row.name, options.rounds, sides, peers):
-                paired.print_rates(*pair, COMMAND_RATE)
+            reports = paired.alternate(options.rounds, [partial(handle, it, orders, row.clients) for it in builds])
+            paired.print_rates(row.name, "baseline=", reports, COMMAND_RATE)
 
 
 def compare(options: argparse.Namespace, wants: Callable[[str], bool]) -> None:
-    """Measures the wanted rows on a million events."""
+    """Compares two builds in the wanted rows, on a million events."""
     for rows, nodes, sync_delay_us in ((DEPLOYED, 3, options.sync_delay_us), (ONE_NODE, 1, 0)):
         if wanted := [row for row in rows if wants(row.name)]:
             measure_rows(options, wanted, nodes, sync_delay_us)
