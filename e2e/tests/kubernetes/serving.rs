@@ -23,7 +23,7 @@ use tonic_reflection::pb::v1::{
 use crate::suite::{Fixture, SOON, Unsupported};
 
 /// The services that gRPC reflection must list.
-const SERVICES: [&str; 19] = [
+const SERVICES: [&str; 20] = [
     "grpc.health.v1.Health",
     "grpc.reflection.v1.ServerReflection",
     "grpc.reflection.v1alpha.ServerReflection",
@@ -36,6 +36,7 @@ const SERVICES: [&str; 19] = [
     "reckon.v1.Health",
     "reckon.v1.Keys",
     "reckon.v1.Links",
+    "reckon.v1.Multiplexer",
     "reckon.v1.Scavenge",
     "reckon.v1.Schemas",
     "reckon.v1.Security",

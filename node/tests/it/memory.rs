@@ -165,3 +165,22 @@ async fn thresholds_change_at_run_time() {
     assert_eq!(refused.reason(), Some(Reason::LimitExceeded));
     assert_eq!(refused.value("minimum"), Some("41"));
 }
+
+#[tokio::test]
+async fn new_member_is_checked_before_the_next_interval() {
+    const INTERVAL_US: u64 = 60_000_000;
+    let mut store = Store::prepare(3, 3, &["health.memory_interval_ms=60000"]);
+    let last_check = async |node: &NodeProcess, is_awaited: fn(&v1::MemoryStats) -> bool| {
+        eventually("the usage is read", || async {
+            let answer = node.cluster().memory_stats(v1::MemoryStatsRequest {}).await.ok()?;
+            answer.into_inner().stats.filter(is_awaited)
+        })
+        .await
+    };
+    store.nodes[0].start();
+    let alone = last_check(&store.nodes[0], |stats| stats.checked_at_us > 0).await;
+    store.nodes[0].use_memory(75);
+    store.nodes[1..].iter_mut().for_each(NodeProcess::start);
+    let as_member = last_check(&store.nodes[0], |it| it.level() == MemoryLevel::Elevated).await;
+    assert!(as_member.checked_at_us - alone.checked_at_us < INTERVAL_US * 9 / 10);
+}

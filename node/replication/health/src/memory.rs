@@ -74,9 +74,11 @@ impl MemoryMonitor {
     /// Checks the memory usage at each interval until the node stops.
     pub(super) async fn run(self) {
         let mut settings = self.shared.settings.clone();
+        let mut member = self.shared.node.watch_member();
         loop {
             let began = Instant::now();
             settings.borrow_and_update();
+            member.mark_unchanged();
             let at = began + self.check_and_schedule().await;
             tokio::select! {
                 biased;
@@ -85,6 +87,8 @@ impl MemoryMonitor {
                         return;
                     }
                 }
+                // A member counts the data that arrives only after its first check.
+                Ok(()) = member.changed() => {}
                 () = self.wait_for_due_check() => {}
             }
         }
