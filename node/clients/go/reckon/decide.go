@@ -68,16 +68,15 @@ func Decide[State any](ctx context.Context, c *Client, stream string, decider De
 		if err != nil || f.end == 0 {
 			return NoStream, err
 		}
-		c.recent.add(foldKey{stream: stream, version: f.end - 1}, f.revisions)
-		c.recent.incomplete.set(foldKey{stream: stream, version: f.end - 1}, !f.isWhole, foldsRemembered)
+		c.recent.addDecision(foldKey{stream: stream, version: f.end - 1}, f.revisions, f.isWhole)
 		return AtVersion(f.end - 1), nil
 	})
 	for _, appended := range decision.Appended.GetStreams() {
 		for _, event := range events {
 			f.read.include(f.revisions, event.Type)
 		}
-		c.recent.add(foldKey{stream: stream, version: appended.LastVersion, isAppended: true}, f.revisions)
-		c.recent.incomplete.set(foldKey{stream: stream, version: appended.LastVersion}, !f.isWhole, foldsRemembered)
+		key := foldKey{stream: stream, version: appended.LastVersion, isAppended: true}
+		c.recent.addDecision(key, f.revisions, f.isWhole)
 	}
 	return decision, err
 }

@@ -58,8 +58,20 @@ func (f *recentFolds) add(key foldKey, folded revisions) {
 	f.folds.set(key, merged, foldsRemembered)
 }
 
+// addDecision also records whether the state includes all events.
+func (f *recentFolds) addDecision(key foldKey, folded revisions, isWhole bool) {
+	f.add(key, folded)
+	if !isWhole || f.isIncomplete(key.stream, key.version) {
+		f.incomplete.set(foldKey{stream: key.stream, version: key.version}, !isWhole, foldsRemembered)
+	}
+}
+
+func (f *recentFolds) isIncomplete(stream string, version uint64) bool {
+	return f.incomplete.get(foldKey{stream: stream, version: version})
+}
+
 func (f *recentFolds) find(stream string, version uint64) revisions {
-	if f.incomplete.get(foldKey{stream: stream, version: version}) {
+	if f.isIncomplete(stream, version) {
 		return revisions{allTypes: nil}
 	}
 	for _, isAppended := range []bool{false, true} {
@@ -91,7 +103,7 @@ func (m *boundedMap[K, V]) set(key K, value V, generationSize int) {
 	defer m.lock.Unlock()
 	if m.newer == nil || len(m.newer) >= generationSize {
 		m.older = m.newer
-		m.newer = map[K]V{}
+		m.newer = make(map[K]V, len(m.older))
 	}
 	m.newer[key] = value
 }

@@ -24,8 +24,8 @@ func (c *Client) readShort(
 	if err != nil {
 		return call, err
 	}
-	var read reckonv1.ShortRead
-	if err := proto.Unmarshal(result, &read); err != nil {
+	read, err := decodeShortRead(result)
+	if err != nil {
 		return call, err
 	}
 	batch := read.Events

@@ -42,7 +42,7 @@ func (c *Client) SaveSnapshot(
 	settings := orDefault(options)
 	record := snapshotRecord{Revisions: c.recent.find(stream, version)}
 	loss := ""
-	if c.recent.incomplete.get(foldKey{stream: stream, version: version}) {
+	if c.recent.isIncomplete(stream, version) {
 		loss = "its state lacks removed or erased events"
 	}
 	if change != "" {
