@@ -84,17 +84,18 @@ export async function decide<S, E extends EventBody>(
     const folded = await (snapshots?.fold(fold) ?? fold({}));
     if (folded.read.hasChanged) return load();
     recent.add("folded", stream, folded.stateVersion ?? -1n, folded.read.select(folded.eventTypes));
-    recent.incomplete.set(`${folded.stateVersion ?? -1n} ${stream}`, !folded.isWhole);
+    recent.setWhole(stream, folded.stateVersion ?? -1n, folded.isWhole);
     return folded;
   };
-  const { state, stateVersion, appended, doubt } = await untilNoConflict(decider, load, async (events, folded) => {
+  const { folded, appended } = await untilNoConflict(decider, load, async (events, folded) => {
     const expect: Expect = folded.stateVersion ?? "no-stream";
     const result = await append(connection, stream, events, { expect, signal: decider.signal });
     const eventTypes = [...folded.eventTypes, ...events.map(({ type }) => type)];
     recent.add("appended", stream, result.version, folded.read.select(eventTypes));
-    recent.incomplete.set(`${result.version} ${stream}`, !folded.isWhole);
+    recent.setWhole(stream, result.version, folded.isWhole);
     return result;
   });
+  const { state, stateVersion, doubt } = folded;
   return { state, stateVersion, appended, ...(doubt && { doubt }) };
 }
 
@@ -120,17 +121,17 @@ export async function decideByQuery<S, E extends EventBody>(
     await Reading.visit(reading, (event) => (state = evolve(decider, state, event)));
     return { state, fromPosition: reading.nextPosition };
   };
-  const { state, appended } = await untilNoConflict(decider, fold, (appends, { fromPosition }) =>
+  const { folded, appended } = await untilNoConflict(decider, fold, (appends, { fromPosition }) =>
     appendMany(connection, appends, { condition: { query, fromPosition }, signal }),
   );
-  return { state, appended, ...reports };
+  return { state: folded.state, appended, ...reports };
 }
 
 async function untilNoConflict<S, E extends EventBody, Output, Loaded extends { state: S }, A>(
   decider: Decider<S, E, Output>,
   fold: () => Promise<Loaded>,
   write: (output: readonly Output[], folded: Loaded) => Promise<A>,
-): Promise<Loaded & { appended: A | undefined }> {
+): Promise<{ folded: Loaded; appended: A | undefined }> {
   for (const name of ["initial", "evolve", "decide"] as const) checkType(name, decider[name], "function");
   for (const name of ALLOWANCES) checkType(name, decider[name] ?? false, "boolean");
   const attempts = integer("attempts", decider.attempts ?? DECIDE_ATTEMPTS_DEFAULT, 1, DECIDE_ATTEMPTS_MAX);
@@ -139,7 +140,7 @@ async function untilNoConflict<S, E extends EventBody, Output, Loaded extends { 
     const output = await decider.decide(folded.state);
     if (!Array.isArray(output)) throw invalid("the result of decide", output, "an array");
     try {
-      return { ...folded, appended: output.length > 0 ? await write(output, folded) : undefined };
+      return { folded, appended: output.length > 0 ? await write(output, folded) : undefined };
     } catch (error) {
       if (!(error instanceof ConflictError) || attempt >= attempts) throw error;
     }
@@ -190,12 +191,13 @@ async function foldStream<S, E extends EventBody>(
       folded.isWhole &&= !event.erased && !event.upcastError;
     });
     if (folded.events === 0) start?.check(read);
-    return { ...folded, state, stateVersion: reading.lastVersion };
+    // A property after a spread takes Node 20 twenty times as long.
+    return { state, stateVersion: reading.lastVersion, ...folded };
   } catch (error) {
     const isAbsent =
       error instanceof NotFoundError && (error.reason === "STREAM_NOT_FOUND" || error.reason === "STREAM_DELETED");
     if (!isAbsent) throw error;
-    return { ...folded, state: decider.initial(), stateVersion: undefined };
+    return { state: decider.initial(), stateVersion: undefined, ...folded };
   }
 }
 

@@ -214,7 +214,7 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
         options,
       );
     const { stream: streamId, revisions } = this.#source;
-    const request = encode(v1.ReadRequestSchema, { ...range, streamId, revisionsOf: revisions?.requested });
+    const request = encode(v1.ReadRequestSchema, { streamId, revisionsOf: revisions?.requested, ...range });
     return retry<OpenedRead | WholeRead>(connection, options, async (timeoutMs) => {
       const began = performance.now();
       const result =

@@ -1,7 +1,12 @@
 // What a client remembers of its latest decisions.
 
 import type { Connection } from "./connection.js";
-import { CONVERSIONS_REMEMBERED, FOLDS_REMEMBERED, VERIFIED_SNAPSHOTS_REMEMBERED } from "./limits.js";
+import {
+  CONVERSIONS_REMEMBERED,
+  FOLDS_REMEMBERED,
+  REMEMBERED_EXCESS_FACTOR,
+  VERIFIED_SNAPSHOTS_REMEMBERED,
+} from "./limits.js";
 import { ALL_TYPES, UNRECORDED, type Revisions } from "./revisions.js";
 
 export class RecentFolds {
@@ -10,8 +15,8 @@ export class RecentFolds {
   readonly conversions = new BoundedMap<{ restore?: (saved: unknown) => unknown }>(CONVERSIONS_REMEMBERED);
   /** True: the snapshot equals its events. False: they are missing. */
   readonly verified = new BoundedMap<boolean>(VERIFIED_SNAPSHOTS_REMEMBERED);
-  /** By version and stream. True: the state of a decision has lacked removed or erased events. */
-  readonly incomplete = new BoundedMap<boolean>(FOLDS_REMEMBERED);
+  /** By version and stream: the decisions whose state has lacked removed or erased events. */
+  readonly #incomplete = new BoundedMap<true>(FOLDS_REMEMBERED);
   readonly #folds = new BoundedMap<Revisions>(FOLDS_REMEMBERED);
 
   static of(connection: Connection): RecentFolds {
@@ -23,30 +28,49 @@ export class RecentFolds {
   /** An "appended" version includes new events, which the application may fold itself. */
   add(kind: "folded" | "appended", stream: string, version: bigint, revisions: Revisions): void {
     const key = `${kind} ${version} ${stream}`;
-    const merged = new Map(this.#folds.get(key));
-    // The application may save the state of either decision.
-    for (const [type, revision] of revisions)
-      merged.set(type, !merged.has(type) || merged.get(type) === revision ? revision : null);
-    this.#folds.set(key, merged);
+    const earlier = this.#folds.get(key);
+    this.#folds.set(key, earlier ? merge(earlier, revisions) : revisions);
+  }
+
+  setWhole(stream: string, version: bigint, isWhole: boolean): void {
+    if (!isWhole) this.#incomplete.set(`${version} ${stream}`, true);
+    else if (this.#incomplete.size > 0) this.#incomplete.delete(`${version} ${stream}`);
+  }
+
+  isIncomplete(stream: string, version: bigint): boolean {
+    return this.#incomplete.has(`${version} ${stream}`);
   }
 
   find(stream: string, version: bigint): Revisions {
-    if (this.incomplete.get(`${version} ${stream}`)) return new Map([[ALL_TYPES, null]]);
+    if (this.isIncomplete(stream, version)) return new Map([[ALL_TYPES, null]]);
     const found = this.#folds.get(`folded ${version} ${stream}`) ?? this.#folds.get(`appended ${version} ${stream}`);
     return found?.size ? found : UNRECORDED;
   }
 }
 
-/** Keeps the entries that were set last. */
+/** The application may save the state of either decision. */
+function merge(earlier: Revisions, later: Revisions): Revisions {
+  const merged = new Map(earlier);
+  for (const [type, revision] of later)
+    merged.set(type, !merged.has(type) || merged.get(type) === revision ? revision : null);
+  return merged;
+}
+
+/** Keeps at least the entries that were set last. */
 class BoundedMap<V> extends Map<string, V> {
-  constructor(private readonly sizeMax: number) {
+  constructor(private readonly sizeKept: number) {
     super();
   }
 
   override set(key: string, value: V): this {
     this.delete(key);
-    const [oldest = ""] = this.keys();
-    if (this.size >= this.sizeMax) this.delete(oldest);
+    // The search for the oldest entry passes all deleted ones, so one search must remove many.
+    if (this.size >= this.sizeKept * REMEMBERED_EXCESS_FACTOR) {
+      for (const oldest of this.keys()) {
+        if (this.size < this.sizeKept) break;
+        this.delete(oldest);
+      }
+    }
     return super.set(key, value);
   }
 }

@@ -51,7 +51,9 @@ export class ReadRevisions {
   }
 
   select(types: Iterable<string>): Revisions {
-    return new Map(Array.from(types, (type) => [type, this.#get(type) ?? this.saved.get(type) ?? null]));
+    const selected = new Map<string, string | null>();
+    for (const type of types) selected.set(type, this.#get(type) ?? this.saved.get(type) ?? null);
+    return selected;
   }
 
   #get(type: string): string | undefined {

@@ -48,7 +48,7 @@ export async function saveSnapshot(
   const revisions = recent.find(streamId, last);
   const request = { ...settings, streamId, version: last, ...encodeState(connection, state, revisions) };
   const conversion = recent.conversions.get(`${settings.schemaVersion ?? 1} ${streamId}`);
-  const loss = recent.incomplete.get(`${last} ${streamId}`)
+  const loss = recent.isIncomplete(streamId, last)
     ? "its state lacks removed or erased events"
     : conversion && (await findLoss(new SnapshotRecord(request), state, conversion.restore));
   if (loss) {
