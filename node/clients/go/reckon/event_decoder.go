@@ -14,7 +14,7 @@ const (
 )
 
 // decodeShortRead gives the result of proto.Unmarshal with fewer allocations: the events share one slice, and
-// their data stays in the message.
+// their data stays in the message. It does not check their strings for UTF-8, which the node has done.
 func decodeShortRead(message []byte) (*reckonv1.ShortRead, error) {
 	read := &reckonv1.ShortRead{}
 	header, rest, hasHeader := cutField(message, readHeaderField)

@@ -11,3 +11,11 @@ test("a client remembers its latest entries, and few more", () => {
     assert.ok(verified.size <= KEPT * REMEMBERED_EXCESS_FACTOR);
   }
 });
+
+test("the latest decision tells whether a state is incomplete", () => {
+  const recent = new RecentFolds();
+  for (const isWhole of [true, false, true]) {
+    recent.setWhole("orders-1", 7n, isWhole);
+    assert.equal(recent.isIncomplete("orders-1", 7n), !isWhole);
+  }
+});
