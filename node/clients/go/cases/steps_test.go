@@ -32,6 +32,7 @@ type run struct {
 	isStrict   bool
 	checkpoint *string
 	keyIDs     map[string]bool
+	times      map[string]time.Time
 }
 
 func (r run) apply(verb string, words []string) (any, error) {
@@ -61,6 +62,32 @@ func (r run) apply(verb string, words []string) (any, error) {
 		return strings.Contains(event.GetTraceparent(), span.SpanContext().TraceID().String()), err
 	case "read":
 		return listVersions(store.Read(ctx, name, &reckon.ReadOptions{Upcast: true}))
+	case "tick":
+		for index := range number(0) {
+			time.Sleep(2 * time.Millisecond)
+			r.times[fmt.Sprint(index)] = must(r.roundTrip(ctx, reckon.NewEvent{})).Time()
+		}
+		return "", nil
+	case "range":
+		return r.listRange(word, words[1:])
+	case "version-at":
+		version, found, err := store.VersionAt(ctx, name, find(r.times, word), nil)
+		if lack, isLack := errors.AsType[*reckon.IncompleteError](err); isLack {
+			return nameLack(lack), nil
+		} else if !found {
+			return "none", err
+		}
+		return version, err
+	case "occurred":
+		var occurredAt time.Time
+		if word != "none" {
+			occurredAt = time.UnixMicro(must(strconv.ParseInt(word, 10, 64)))
+		}
+		event := must(r.roundTrip(ctx, reckon.NewEvent{OccurredAt: occurredAt}))
+		if event.OccurredAt().IsZero() {
+			return "none", nil
+		}
+		return event.OccurredAt().UnixMicro(), nil
 	case "follow":
 		return listVersions(store.Follow(ctx, &reckon.FollowOptions{Stream: name, Upcast: true, UntilCaughtUp: true}))
 	case "first":
@@ -152,6 +179,47 @@ func (r run) roundTrip(ctx context.Context, event reckon.NewEvent) (reckon.Event
 		return reckon.Event{}, err
 	}
 	return takeFirst(r.store.Read(ctx, r.name, &reckon.ReadOptions{Backward: true}))
+}
+
+func (r run) listRange(scope string, words []string) (text string, _ error) {
+	var options reckon.ReadOptions
+	for _, word := range words {
+		switch key, value, _ := strings.Cut(word, "="); key {
+		case "backward":
+			options.Backward = true
+		case "since":
+			options.Since = find(r.times, value)
+		case "until":
+			options.Until = find(r.times, value)
+		case "from":
+			options.From = reckon.At(must(strconv.ParseUint(value, 10, 64)))
+		case "limit":
+			options.Limit = must(strconv.ParseUint(value, 10, 64))
+		default:
+			return "", errors.New(word + " is unknown")
+		}
+	}
+	events := r.store.Read(r.Context(), r.name, &options)
+	if scope == "all" {
+		events = r.store.ReadAll(r.Context(), reckon.Filter{Types: []string{r.name}}, &options)
+	}
+	for event, err := range events {
+		if lack, isLack := errors.AsType[*reckon.IncompleteError](err); isLack {
+			text += " " + nameLack(lack)
+		} else if err != nil {
+			return "", err
+		} else {
+			text += fmt.Sprint(" ", event.Version)
+		}
+	}
+	return text, nil
+}
+
+func nameLack(lack *reckon.IncompleteError) string {
+	if lack.Removed == nil {
+		return lack.Error()
+	}
+	return fmt.Sprint("removed@", lack.Removed.FirstVersion)
 }
 
 func (r run) listChanges(acceptIncomplete bool) (text string, _ error) {

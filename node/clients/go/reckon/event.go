@@ -25,7 +25,7 @@ type NewEvent struct {
 	Tags                                []string
 	CausationID, CorrelationID, ActorID string
 	SchemaVersion                       uint32
-	// OccurredAt is stored, but never used for ordering.
+	// OccurredAt is stored in whole microseconds, but never used for ordering.
 	OccurredAt time.Time
 }
 
@@ -63,6 +63,14 @@ func (e Event) DecodeMetadata(target any) error { return decode(e.Metadata, targ
 // Time returns when the leader accepted the append.
 func (e Event) Time() time.Time { return time.UnixMicro(int64(e.EpochUs)) }
 
+// OccurredAt returns when the event happened according to its writer. As in [NewEvent], the zero time means absent.
+func (e Event) OccurredAt() time.Time {
+	if e.OccurredAtUs == nil {
+		return time.Time{}
+	}
+	return time.UnixMicro(*e.OccurredAtUs)
+}
+
 func (e NewEvent) message(encoder Encoder) (*reckonv1.NewEvent, error) {
 	data, dataType, err := encoder.encode("Data", e.Data, e.Type)
 	if err != nil {
@@ -79,6 +87,9 @@ func (e NewEvent) message(encoder Encoder) (*reckonv1.NewEvent, error) {
 		CausationId: optional(e.CausationID), CorrelationId: optional(e.CorrelationID), ActorId: optional(e.ActorID),
 	}
 	if !e.OccurredAt.IsZero() {
+		if e.OccurredAt.Before(earliestTime) || e.OccurredAt.After(latestTime) {
+			return nil, invalidField("OccurredAt", "is %v, but must be within 292,000 years of 1970", e.OccurredAt)
+		}
 		message.OccurredAtUs = proto.Int64(e.OccurredAt.UnixMicro())
 	}
 	return message, nil

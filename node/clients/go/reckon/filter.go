@@ -38,7 +38,7 @@ func At(number uint64) Start {
 
 // AtTime begins with the events that were stored at this time.
 func AtTime(at time.Time) Start {
-	return Start{&reckonv1.ReadFrom{Kind: &reckonv1.ReadFrom_TimeUs{TimeUs: uint64(max(at.UnixMicro(), 0))}}}
+	return Start{&reckonv1.ReadFrom{Kind: &reckonv1.ReadFrom_TimeUs{TimeUs: encodeStoredTime(at)}}}
 }
 
 func (q Query) message() *reckonv1.Query { return &reckonv1.Query{Items: q} }

@@ -2,6 +2,7 @@ package reckon
 
 import (
 	"context"
+	"errors"
 	"io"
 	"iter"
 	"time"
@@ -22,6 +23,9 @@ type ReadOptions struct {
 	OnOpen func(nextPosition uint64)
 	// OnDoubt is called if the store cannot tell whether a removed event was selected. This is not an error.
 	OnDoubt func()
+	// Since and Until select events by [Event.Time], in whole microseconds. Both are inclusive, in either direction. The
+	// zero time is no bound.
+	Since, Until time.Time
 }
 
 // Read returns the events that a stream has when the loop begins. After a broken connection it continues without a gap
@@ -85,7 +89,12 @@ type readMessage struct {
 	// The readable events have numbers from first to below end.
 	first, end   uint64
 	nextPosition uint64
+	// isShort marks a read that has all its events in one answer, so that no removal can interrupt it.
+	isShort bool
 }
+
+// errUnconfirmedEnd means that a bound of time or a removal has ended a call. The header of a further call tells which.
+var errUnconfirmedEnd = errors.New("the end of the read is not confirmed")
 
 // read returns an iterator for which each loop begins anew.
 func (c *Client) read(ctx context.Context, initial reading) iter.Seq2[Event, error] {
@@ -105,13 +114,20 @@ func (r *reading) events(ctx context.Context, c *Client) iter.Seq2[Event, error]
 }
 
 func (r *reading) run(ctx context.Context, c *Client) error {
+	if !r.Since.IsZero() && !r.Until.IsZero() && r.Since.After(r.Until) {
+		return invalidField("Since", "is %v, but must not be after Until, which is %v", r.Since, r.Until)
+	}
 	for failures, advanced := 1, time.Now(); ; failures++ {
 		call, err := r.open(ctx, c)
 		if err != nil {
 			return err
 		}
 		turn, from := c.turn.Load(), r.From
-		err = c.explain(ctx, r.receive(ctx, call))
+		if err = r.receive(ctx, call); err == errUnconfirmedEnd {
+			failures = 0
+			continue
+		}
+		err = c.explain(ctx, err)
 		if r.From != from {
 			failures, advanced = 1, time.Now()
 		}
@@ -146,12 +162,13 @@ func (r *reading) start(ctx context.Context, c *Client) (func() (readMessage, er
 	if r.stream == nil {
 		call, err := c.streams.ReadAll(ctx, &reckonv1.ReadAllRequest{
 			Filter: r.filter, Direction: r.direction(), StartFrom: r.From.message, Limit: r.limit(), Upcast: r.Upcast,
-			Consistency: r.Consistency.message,
+			Consistency: r.Consistency.message, SinceUs: encodeTimeBound(r.Since), UntilUs: encodeTimeBound(r.Until),
 		})
 		return func() (readMessage, error) {
 			message, err := call.Recv()
 			next := message.GetHeader().GetNextPosition()
-			return readMessage{message.GetEvents(), message.GetHeader().GetRemoved(), 0, next, next}, err
+			removed := message.GetHeader().GetRemoved()
+			return readMessage{batch: message.GetEvents(), removed: removed, end: next, nextPosition: next}, err
 		}, err
 	}
 	call, err := c.streams.Read(ctx, r.streamRequest())
@@ -167,6 +184,7 @@ func (r *reading) streamRequest() *reckonv1.ReadRequest {
 	return &reckonv1.ReadRequest{
 		StreamId: *r.stream, Direction: r.direction(), StartFrom: r.From.message, Limit: r.limit(), Upcast: r.Upcast,
 		Consistency: r.Consistency.message, RevisionsOf: r.revisionsOf,
+		SinceUs: encodeTimeBound(r.Since), UntilUs: encodeTimeBound(r.Until),
 	}
 }
 
@@ -209,12 +227,16 @@ func (r *reading) receive(ctx context.Context, call openCall[readMessage]) error
 			return nil
 		}
 	}
+	// Before the first event, no version may be due that would show a removal.
+	if _, isDue := r.dueVersion(); !isDue && r.delivered == 0 {
+		if !r.yield.report(IncompleteError{Overtaken: r.hasNewRemoval(call.first)}) {
+			return nil
+		}
+	}
 	for {
 		message, err := call.receive()
 		if err == io.EOF {
-			_, isMissing := r.dueVersion()
-			r.yield.report(IncompleteError{Overtaken: isMissing})
-			return nil
+			return r.checkEnd(call.first)
 		} else if err != nil {
 			return err
 		}
@@ -234,6 +256,25 @@ func (r *reading) receive(ctx context.Context, call openCall[readMessage]) error
 			r.continueAt(*batch.ContinueAt)
 		}
 	}
+}
+
+// checkEnd reports the events that are missing at the end of the call with this header.
+func (r *reading) checkEnd(header readMessage) error {
+	_, isMissing := r.dueVersion()
+	endsByTime := r.Backward && !r.Since.IsZero() || !r.Backward && !r.Until.IsZero()
+	if isMissing && endsByTime {
+		if r.next != nil && !header.isShort {
+			return errUnconfirmedEnd
+		}
+		isMissing = r.hasNewRemoval(header)
+	}
+	r.yield.report(IncompleteError{Overtaken: isMissing})
+	return nil
+}
+
+// hasNewRemoval returns whether a header reports selected events of the stream as removed since the first call.
+func (r *reading) hasNewRemoval(header readMessage) bool {
+	return r.stream != nil && header.removed.GetFirstVersion() > r.header.first
 }
 
 // deliver returns whether the read continues.
@@ -274,6 +315,8 @@ func (r *reading) dueVersion() (uint64, bool) {
 	from, isNumber := r.From.message.GetKind().(*reckonv1.ReadFrom_At)
 	switch {
 	case r.stream == nil || first >= end:
+		return 0, false
+	case r.delivered == 0 && !(r.Since.IsZero() && r.Until.IsZero()):
 		return 0, false
 	case isNumber && r.Backward:
 		return min(from.At, end-1), from.At >= first

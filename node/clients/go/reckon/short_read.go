@@ -38,7 +38,9 @@ func (c *Client) readShort(
 		batch = nil
 		return message, nil
 	}
-	return openCall[readMessage]{first: convertHeader(read.Header), receive: receive, cancel: func() {}}, nil
+	header := convertHeader(read.Header)
+	header.isShort = true
+	return openCall[readMessage]{first: header, receive: receive, cancel: func() {}}, nil
 }
 
 func restoreRepetitions(events []*reckonv1.Event) {

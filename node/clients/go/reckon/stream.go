@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"time"
 
 	"google.golang.org/grpc/codes"
 
@@ -21,6 +22,30 @@ func (c *Client) StreamVersion(ctx context.Context, stream string) (uint64, erro
 		return 0, &Error{Reason: ErrStreamNotFound, Code: codes.NotFound, Message: message, Values: values}
 	}
 	return uint64(answer.Stream.LastVersion), nil
+}
+
+// VersionAtOptions are the options of [Client.VersionAt].
+type VersionAtOptions struct {
+	Consistency Consistency
+}
+
+// VersionAt returns the version of the last event that was stored at this time or earlier, and whether there is one. If
+// that event is removed, the error is an [IncompleteError]. An unknown stream is [ErrStreamNotFound].
+func (c *Client) VersionAt(
+	ctx context.Context, stream string, at time.Time, options *VersionAtOptions,
+) (version uint64, found bool, _ error) {
+	answer, err := Call(ctx, c, c.streams.VersionAt, &reckonv1.VersionAtRequest{
+		StreamId: stream, TimeUs: encodeStoredTime(at), Consistency: orDefault(options).Consistency.message,
+	})
+	switch {
+	case err != nil:
+		return 0, false, err
+	case answer.Removed != nil:
+		return 0, false, &IncompleteError{Removed: answer.Removed}
+	case answer.Version < 0:
+		return 0, false, nil
+	}
+	return uint64(answer.Version), true, nil
 }
 
 // DeleteStream deletes a stream with its snapshots. A later append continues its versions.

@@ -6,6 +6,7 @@ import re
 import threading
 import time
 from contextlib import closing
+from datetime import UTC, datetime, timedelta
 from http.client import HTTPConnection
 from pathlib import Path
 from urllib.parse import urlsplit
@@ -26,6 +27,8 @@ from reckon.v1 import keys_pb2, schemas_pb2, snapshots_pb2, subscriptions_pb2
 
 SHARED = json.loads((Path(__file__).parents[2] / "service-cases.json").read_bytes())
 ERROR_TYPES = {"HISTORY_CHANGED": reckon.HistoryChangedError, "EVENTS_MISSING": reckon.IncompleteError}
+EPOCH = datetime.fromtimestamp(0, UTC)
+MICROSECOND = timedelta(microseconds=1)
 
 
 @pytest.fixture(scope="module")
@@ -124,6 +127,16 @@ def test_model_with_private_values_is_no_snapshot(client):
         client.save_snapshot("s", 0, [VALUES["hidden"]])
 
 
+def test_times_are_exact_to_the_microsecond(client):
+    steps = Steps(client)
+    occurred_at = datetime.fromisoformat("1969-07-20T22:17:40.000001+02:00")
+    event = steps.round_trip(occurred_at=occurred_at)
+    assert event.occurred_at == occurred_at
+    assert [client.version_at(steps.name, time) for time in (event.time - MICROSECOND, event.time)] == [-1, 0]
+    assert not list(client.read(steps.name, since=event.time + MICROSECOND))
+    assert not list(client.read(steps.name, until=event.time - MICROSECOND))
+
+
 @pytest.mark.parametrize("kind", range(len(KINDS)))
 def test_snapshots_never_change_a_generated_decision(client, kind):
     seed = kind + len(KINDS) * isinstance(client, Awaiting)
@@ -132,6 +145,10 @@ def test_snapshots_never_change_a_generated_decision(client, kind):
 
 def name_warning(text):
     return "!" + next((name for name, pattern in SHARED["warnings"].items() if re.search(pattern, text)), text)
+
+
+def name_lack(lack):
+    return f"removed@{lack.removed.first_version}" if lack.removed else str(lack)
 
 
 def parse_settings(words):
@@ -144,6 +161,7 @@ class Steps:
         # Each call must accept a UUID as a name.
         self.client, self.name = client, uuid4()
         self.checkpoint, self.key_ids = None, set()
+        self.times = {"past": datetime(1960, 1, 1, tzinfo=UTC), "future": datetime.max.replace(tzinfo=UTC)}
 
     def round_trip(self, data=None, **options):
         self.client.append(self.name, [reckon.NewEvent(self.name, data, **options)], expect="any")
@@ -169,6 +187,39 @@ class Steps:
 
     def read(self):
         return [event.version for event in self.client.read(self.name, upcast=True)]
+
+    def tick(self, count):
+        for number in range(int(count)):
+            time.sleep(0.002)
+            self.times[str(number)] = self.round_trip().time
+
+    def range(self, scope, *words):
+        given = dict(word.partition("=")[::2] for word in words)
+        items = []
+        options = {
+            "backward": "backward" in given,
+            "start": int(given["from"]) if "from" in given else None,
+            "limit": int(given["limit"]) if "limit" in given else None,
+            "on_incomplete": lambda lack: items.append(name_lack(lack)),
+        }
+        options |= {bound: self.times[given[bound]] for bound in ("since", "until") if bound in given}
+        if scope == "all":
+            events = self.client.read_all(reckon.Filter(types=[self.name]), **options)
+        else:
+            events = self.client.read(self.name, **options)
+        versions = [event.version for event in events]
+        return items + versions
+
+    def version_at(self, word):
+        try:
+            version = self.client.version_at(self.name, self.times[word])
+        except reckon.IncompleteError as lack:
+            return name_lack(lack)
+        return "none" if version == -1 else version
+
+    def occurred(self, word):
+        event = self.round_trip(occurred_at=None if word == "none" else EPOCH + int(word) * MICROSECOND)
+        return "none" if event.occurred_at is None else (event.occurred_at - EPOCH) // MICROSECOND
 
     def follow(self):
         return [event.version for event in self.client.follow(self.name, upcast=True, until_caught_up=True)]

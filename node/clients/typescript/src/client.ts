@@ -40,7 +40,15 @@ import {
   type SaveSnapshotOptions,
   type Snapshot,
 } from "./snapshot.js";
-import { deleteStream, erase, streamVersion, truncateStream, type DeleteOptions } from "./stream.js";
+import {
+  deleteStream,
+  erase,
+  streamVersion,
+  truncateStream,
+  versionAt,
+  type DeleteOptions,
+  type VersionAtOptions,
+} from "./stream.js";
 import {
   createSubscription,
   replayParked,
@@ -148,6 +156,15 @@ export class Client {
   async streamVersion(stream: string, options: Abortable = {}): Promise<bigint | undefined> {
     checkArity("streamVersion", arguments.length, 2);
     return streamVersion(this.#connection, stream, options);
+  }
+
+  /**
+   * Returns the version of the last event with this `storedAt` or an earlier one, or undefined if there is none. If that
+   * event is removed, it throws `IncompleteHistoryError` or calls `onLack`. An unknown stream throws `NotFoundError`.
+   */
+  async versionAt(stream: string, time: Date, options: VersionAtOptions = {}): Promise<bigint | undefined> {
+    checkArity("versionAt", arguments.length, 3);
+    return versionAt(this.#connection, stream, time, options);
   }
 
   /** Deletes a stream with its snapshots. A later append continues its versions. */

@@ -122,7 +122,8 @@ export function decodeEvent<E extends EventBody>(raw: v1.Event): RecordedEvent<E
 }
 
 export function dateOf(microseconds: bigint): Date {
-  return new Date(Number(microseconds / 1000n));
+  // The division rounds towards 0, which is upwards before 1970.
+  return new Date(Number((microseconds < 0n ? microseconds - 999n : microseconds) / 1000n));
 }
 
 /** The store's own kind of id. Node 20 creates only version 4, which provides the random bits and the variant. */

@@ -1,3 +1,4 @@
+import { create } from "@bufbuild/protobuf";
 import { checkKeys, checkType, encode, integer, invalid } from "./check.js";
 import type { Abortable, Call, Connection } from "./connection.js";
 import { InvalidArgumentError, ReckonError } from "./errors.js";
@@ -6,13 +7,26 @@ import * as v1 from "./gen/v1.js";
 import { timeLeftMs } from "./multiplexer.js";
 import { backOff, open, openOnce, retry } from "./retry.js";
 import type { ReadRevisions } from "./revisions.js";
-import { encodeFilter, encodeFrom, lackReporter, type Filter, type From, type LackOptions } from "./selection.js";
+import {
+  encodeFilter,
+  encodeFrom,
+  firstMicrosecond,
+  lackReporter,
+  lastMicrosecond,
+  type Filter,
+  type From,
+  type LackOptions,
+} from "./selection.js";
 import { decodeShortRead, type WholeRead } from "./short-read.js";
 import { isTransient } from "./status.js";
 
 export interface ReadOptions extends Abortable, LackOptions {
   /** Default: the start, or the end for a backward read. */
   from?: From | undefined;
+  /** Only events with this `storedAt` or a later one, in either direction. */
+  since?: Date | undefined;
+  /** Only events with this `storedAt` or an earlier one, in either direction. */
+  until?: Date | undefined;
   backward?: boolean | undefined;
   /** The maximum number of events, at least 1. */
   limit?: bigint | number | undefined;
@@ -42,10 +56,16 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
   /** Where the next call begins. */
   #from: v1.ReadFrom["kind"];
   #left: bigint | undefined;
+  readonly #sinceUs: bigint | undefined;
+  readonly #untilUs: bigint | undefined;
+  /** A bound of time can skip versions before the first event. */
+  #maySkip: boolean;
 
   constructor(connection: Connection, source: Source, options: ReadOptions) {
     checkKeys("options", options, [
       "from",
+      "since",
+      "until",
       "backward",
       "limit",
       "upcast",
@@ -54,13 +74,17 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
       "onDoubt",
       "signal",
     ]);
-    const { backward = false, from = backward ? "end" : "start", limit } = options;
+    const { backward = false, from = backward ? "end" : "start", since, until, limit } = options;
     checkType("backward", backward, "boolean");
     this.#connection = connection;
     this.#source = source;
     this.#options = { ...options };
     this.#from = encodeFrom(from);
     this.#left = limit === undefined ? undefined : integer("limit", limit, 1);
+    this.#sinceUs = since === undefined ? undefined : firstMicrosecond("since", since);
+    this.#untilUs = until === undefined ? undefined : lastMicrosecond("until", until);
+    if (since && until && since > until) throw invalid("since", since, `at most until, ${until.toISOString()}`);
+    this.#maySkip = since !== undefined || until !== undefined;
   }
 
   /** The read reflects all writes below this position. Available once the iteration has begun. */
@@ -109,7 +133,7 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
       if ("stream" in this.#source) this.#source.revisions?.report(message.upcastRevisions);
       yield this.#advance(message, report);
     }
-    report({ overtaken: ofStream && this.#from.case === "at" && !this.#isComplete() });
+    report({ overtaken: ofStream && this.#knowsNext && !this.#endsByTime && !this.#isComplete() });
   }
 
   /** Returns the events of a batch, and moves the start of the next call past each. */
@@ -121,7 +145,8 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
       const key = ofStream ? event.version : event.position;
       if (key >= end) continue;
       // For one stream, only the versions show that events were removed during the read.
-      if (ofStream && this.#from.case === "at" && key !== this.#from.value) report({ overtaken: true });
+      if (ofStream && this.#knowsNext && key !== this.#from.value) report({ overtaken: true });
+      this.#maySkip = false;
       this.#from = { case: "at", value: backward ? key - 1n : key + 1n };
       if (this.#left !== undefined) this.#left--;
       signal?.throwIfAborted();
@@ -138,6 +163,16 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
 
   get #end(): bigint {
     return "stream" in this.#source ? this.lastVersion + 1n : this.nextPosition;
+  }
+
+  /** Whether `#from` is the version of the next event of a stream. */
+  get #knowsNext(): boolean {
+    return this.#from.case === "at" && !this.#maySkip;
+  }
+
+  /** The header does not say at which version such a read must end. */
+  get #endsByTime(): boolean {
+    return "stream" in this.#source && (this.#options.backward ? this.#sinceUs : this.#untilUs) !== undefined;
   }
 
   #isComplete(): boolean {
@@ -164,9 +199,16 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
           this.#begin(first.message.value);
           yield first.message.value;
         }
+        const began = this.#from;
+        const hasNewRemoval = (first.message.value.removed?.firstVersion ?? 0n) > this.#start;
+        if (hasNewRemoval && !this.#knowsNext) yield overtakenBatch();
         for (let answer; (answer = await call.next(timeoutMs)); stall = undefined) {
           if (answer.message.case === "events") yield answer.message.value;
         }
+        if (!this.#endsByTime || !this.#knowsNext || this.#isComplete()) return;
+        // The bound or a removal has ended the call. The header of a further call tells which.
+        if (this.#from !== began) continue;
+        if (hasNewRemoval) yield overtakenBatch();
         return;
       } catch (error) {
         stall ??= { since: performance.now(), rounds: 0 };
@@ -190,16 +232,25 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
     }
   }
 
+  #remainingRange() {
+    const from = this.#from;
+    const range = { startFrom: { kind: from }, sinceUs: this.#sinceUs, untilUs: this.#untilUs };
+    if (!this.#header || !this.#options.backward || from.case !== "timeUs") return range;
+    // A start before `since` selects nothing, but the store would refuse it as `untilUs`.
+    if (from.value < (range.sinceUs ?? 0n)) return range;
+    // Events that were appended after the first call must not use up the limit of a backward read from a time.
+    range.startFrom.kind = encodeFrom(this.#end > 0n ? this.#end - 1n : 0n);
+    if (range.untilUs === undefined || range.untilUs > from.value) range.untilUs = from.value;
+    return range;
+  }
+
   #open(): Promise<OpenedRead | WholeRead> {
     const { backward, upcast, signal, consistency } = this.#options;
     const applied = this.#header?.nextPosition;
     const options = { signal, resumed: applied !== undefined, beganAt: applied };
-    // Events that were appended after the first call must not use up the limit of a backward read from a time.
-    const bounded = options.resumed && backward && this.#from.case === "timeUs";
     const range = {
       direction: backward ? v1.Direction.BACKWARD : v1.Direction.FORWARD,
-      startFrom: { kind: bounded ? encodeFrom(this.#end > 0n ? this.#end - 1n : 0n) : this.#from },
-      untilUs: bounded && this.#from.case === "timeUs" ? this.#from.value : undefined,
+      ...this.#remainingRange(),
       limit: this.#left,
       upcast,
       // A node that lags must first apply all events that the first node had.
@@ -226,7 +277,11 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
   }
 }
 
-function encodeConsistency(consistency: ReadOptions["consistency"] = "linearizable"): v1.Consistency["kind"] {
+function overtakenBatch(): v1.EventBatch {
+  return create(v1.EventBatchSchema, { overtaken: true });
+}
+
+export function encodeConsistency(consistency: ReadOptions["consistency"] = "linearizable"): v1.Consistency["kind"] {
   if (consistency === "linearizable" || consistency === "stale") return { case: consistency, value: true };
   if (typeof consistency !== "object")
     throw invalid("consistency", consistency, '"linearizable", "stale" or { atLeastPosition }');

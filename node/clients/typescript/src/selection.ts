@@ -121,9 +121,21 @@ export function encodeFilter(filter: Filter = {}): MessageInitShape<typeof v1.Fi
   return terms.length > 0 ? { terms } : undefined;
 }
 
+/** The store has recorded all events after 1970, so 0 selects the same ones as any earlier time. */
+export function firstMicrosecond(field: string, time: Date): bigint {
+  const first = microseconds(field, time);
+  return first < 0n ? 0n : first;
+}
+
+/** A `Date` stands for a whole millisecond, so that an upper bound includes each event with that `storedAt`. */
+export function lastMicrosecond(field: string, time: Date): bigint {
+  const first = microseconds(field, time);
+  return first < 0n ? 0n : first + 999n;
+}
+
 export function encodeFrom(from: From): Exclude<v1.ReadFrom["kind"], { case: undefined }> {
   if (from === "start" || from === "end") return { case: from, value: true };
-  if (types.isDate(from)) return { case: "timeUs", value: microseconds("from", from) };
+  if (types.isDate(from)) return { case: "timeUs", value: firstMicrosecond("from", from) };
   if (typeof from === "string") throw invalid("from", from, '"start", "end", a number or a Date');
   return { case: "at", value: integer("from", from) };
 }

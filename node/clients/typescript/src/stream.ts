@@ -4,12 +4,16 @@ import { encodeExpect, type Expect } from "./append.js";
 import { checkKeys, integer } from "./check.js";
 import type { Abortable, Connection } from "./connection.js";
 import * as v1 from "./gen/v1.js";
+import { encodeConsistency, type ReadOptions } from "./read.js";
 import { ask } from "./retry.js";
+import { lackReporter, lastMicrosecond } from "./selection.js";
 import { warn } from "./warnings.js";
 
 export interface DeleteOptions extends Abortable {
   expect: Expect;
 }
+
+export type VersionAtOptions = Pick<ReadOptions, "consistency" | "onLack" | "signal">;
 
 export async function streamVersion(
   connection: Connection,
@@ -19,6 +23,21 @@ export async function streamVersion(
   checkKeys("options", options, ["signal"]);
   const { stream } = await ask(connection, v1.Streams.method.getStream, { streamId }, options.signal);
   return stream?.exists ? stream.lastVersion : undefined;
+}
+
+export async function versionAt(
+  connection: Connection,
+  streamId: string,
+  time: Date,
+  options: VersionAtOptions,
+): Promise<bigint | undefined> {
+  checkKeys("options", options, ["consistency", "onLack", "signal"]);
+  const consistency = { kind: encodeConsistency(options.consistency) };
+  const request = { streamId, timeUs: lastMicrosecond("time", time), consistency };
+  const { version, removed } = await ask(connection, v1.Streams.method.versionAt, request, options.signal);
+  const report = lackReporter(`the history of ${streamId} until ${time.toISOString()}`, options);
+  report({ removed }, { case: "at", value: 0n });
+  return version < 0n ? undefined : version;
 }
 
 export async function deleteStream(

@@ -135,6 +135,7 @@ class Client:
     consume = _block(Operations.consume)
     consume_batches = _block(Operations.consume_batches)
     stream_version = _block(Operations.stream_version)
+    version_at = _block(Operations.version_at)
     delete_stream = _block(Operations.delete_stream)
     truncate_stream = _block(Operations.truncate_stream)
     erase_stream = _block(Operations.erase_stream)

@@ -5,6 +5,7 @@ import { tracer } from "./tracing.js";
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test, type TestContext } from "node:test";
+import { setTimeout } from "node:timers/promises";
 import {
   connect,
   IncompleteHistoryError,
@@ -13,6 +14,7 @@ import {
   ReckonError,
   type BatchHandler,
   type Client,
+  type Lack,
   type NewEvent,
 } from "../../src/index.js";
 import { makeEvent, startNode } from "../../src/testing/index.js";
@@ -96,6 +98,10 @@ function nameRefusal(error: unknown): string {
   return error.reason ?? (error instanceof InvalidArgumentError ? "INVALID_FIELD" : error.message);
 }
 
+function nameLack(lack: Lack): string {
+  return lack.kind === "removed" ? `removed@${lack.firstVersion}` : lack.kind;
+}
+
 function parseSettings(words: string[]): Record<string, number> {
   return Object.fromEntries(words.map((word) => word.split("=")).map(([key = "", value]) => [key, Number(value)]));
 }
@@ -159,6 +165,22 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
       if (batch.caughtUp) return words;
     }
   };
+  const times: Record<string, Date> = { past: new Date("1960-01-01Z"), future: new Date(8.64e15) };
+  const range = async (scope: string, ...words: string[]) => {
+    const given = Object.fromEntries(words.map((word) => word.split("="))) as Record<string, string | undefined>;
+    const items: unknown[] = [];
+    const options = {
+      backward: "backward" in given,
+      since: given.since ? find(times, given.since) : undefined,
+      until: given.until ? find(times, given.until) : undefined,
+      from: given.from ? Number(given.from) : undefined,
+      limit: given.limit ? Number(given.limit) : undefined,
+      onLack: (lack: Lack) => items.push(nameLack(lack)),
+    };
+    const events = scope === "all" ? store.readAll({ types: [name] }, options) : store.read(name, options);
+    for await (const { version } of events) items.push(version);
+    return items;
+  };
   const silently = (call: Promise<unknown>) => call.then(() => undefined);
   return {
     append: async (count) =>
@@ -175,6 +197,25 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
         (await roundTrip({})).traceparent.includes(span.spanContext().traceId),
       ),
     read: async () => (await store.read(name, { upcast: true }).toArray()).map(({ version }) => version),
+    tick: async (count) => {
+      for (let number = 0; number < Number(count); number++) {
+        await setTimeout(3);
+        times[number] = (await store.append(name, [{ type: name }], { expect: "any" })).storedAt;
+      }
+    },
+    range,
+    "version-at": async (time) => {
+      const lacks: Lack[] = [];
+      const version = await store.versionAt(name, find(times, time), { onLack: (lack) => lacks.push(lack) });
+      if (lacks.length === 0) return version ?? "none";
+      await assert.rejects(store.versionAt(name, find(times, time)), IncompleteHistoryError);
+      return lacks.map(nameLack);
+    },
+    occurred: async (word) => {
+      await roundTrip({ occurredAt: word === "none" ? undefined : new Date(Number(word) / 1000) });
+      const [event] = await store.read(name, { backward: true }).toArray();
+      return event?.occurredAt ? event.occurredAt.getTime() * 1000 : "none";
+    },
     follow: async () => {
       const versions = [];
       for await (const it of store.follow({ stream: name, upcast: true, untilCaughtUp: true }))

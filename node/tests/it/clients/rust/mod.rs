@@ -7,6 +7,7 @@ mod handlers;
 mod samples;
 mod states;
 mod steps;
+mod times;
 mod warnings;
 
 use std::time::Duration;

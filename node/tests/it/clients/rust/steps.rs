@@ -19,6 +19,8 @@ pub struct Steps {
     /// The stream, event type and subscription of the case.
     pub name: String,
     pub latest_fold: Option<LatestFold>,
+    /// When the events of `tick` were stored.
+    pub ticks_us: Vec<u64>,
     checkpoint: String,
     key_ids: BTreeSet<String>,
     words: RefCell<Vec<String>>,
@@ -31,6 +33,7 @@ impl Steps {
             client: client.clone(),
             name: name.to_owned(),
             latest_fold: None,
+            ticks_us: Vec::new(),
             checkpoint: String::new(),
             key_ids: BTreeSet::new(),
             words: RefCell::default(),
@@ -110,6 +113,10 @@ impl Steps {
                     self.say(format!("{} {}", event.version, event.reason));
                 }
             }
+            ["tick", count] => Box::pin(self.tick(count.parse().unwrap())).await?,
+            ["range", scope, options @ ..] => Box::pin(self.say_range(scope, options)).await?,
+            ["version-at", time] => Box::pin(self.say_version_at(time)).await?,
+            ["occurred", time] => Box::pin(self.say_occurrence(time)).await?,
             ["changes"] => self.read_changes(false).await?,
             ["changes", "incomplete"] => self.read_changes(true).await?,
             ["foreign-checkpoint"] => {
@@ -179,7 +186,7 @@ impl Steps {
         Ok(())
     }
 
-    fn say_versions(&self, events: &[v1::Event]) {
+    pub fn say_versions(&self, events: &[v1::Event]) {
         for event in events {
             self.say(self.version_of(event));
         }

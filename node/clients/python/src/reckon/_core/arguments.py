@@ -69,9 +69,25 @@ def check_handler(handler: object) -> None:
 
 
 def encode_time(field: str, time: datetime) -> int:
+    if not isinstance(time, datetime):
+        raise invalid(field, f"is {time!r}, but must be a datetime with a time zone")
     if time.utcoffset() is None:
         raise invalid(field, f"is {time}, but must have a time zone")
     return (time - _EPOCH) // timedelta(microseconds=1)
+
+
+def encode_stored_time(field: str, time: datetime) -> int:
+    """The store has recorded all events after 1970, so 0 selects the same ones as any earlier time."""
+    return max(encode_time(field, time), 0)
+
+
+def encode_time_bounds(since: datetime | None, until: datetime | None) -> tuple[int | None, int | None]:
+    since_us = None if since is None else encode_stored_time("since", since)
+    until_us = None if until is None else encode_stored_time("until", until)
+    # Python compares two times of one zone by their wall clocks, which repeat an hour in autumn.
+    if since and until and encode_time("since", since) > encode_time("until", until):
+        raise invalid("since", f"is {since}, but must not be after until, which is {until}")
+    return since_us, until_us
 
 
 def decode_time(time_us: int) -> datetime:
@@ -80,7 +96,7 @@ def decode_time(time_us: int) -> datetime:
 
 def encode_start(start: Start) -> ReadFrom:
     if isinstance(start, datetime):
-        return ReadFrom(time_us=max(encode_time("start", start), 0))
+        return ReadFrom(time_us=encode_stored_time("start", start))
     if not isinstance(start, str):
         return ReadFrom(at=check_number("start", start))
     if start not in ("start", "end"):

@@ -9,6 +9,7 @@ from typing import Any, Generic, Self
 from google.protobuf.message import Message
 
 from reckon.v1.event_pb2 import RemovedEvents
+from reckon.v1.multiplexer_pb2 import ShortRead
 from reckon.v1.streams_pb2 import DIRECTION_BACKWARD, CaughtUp, EventBatch, ReadAllRequest, ReadFrom, ReadRequest
 from reckon.v1.subscriptions_pb2 import FollowHeader, FollowRequest
 
@@ -30,7 +31,7 @@ class Cursor(ABC, Generic[T]):
 
     def __init__(self, caller: Caller, on_incomplete: OnIncomplete | None) -> None:
         self._caller = caller
-        self._on_incomplete = on_incomplete or _raise_incomplete
+        self._on_incomplete = on_incomplete or raise_incomplete
         self._call: Call | None = None
         # Callbacks wait in line with the events, so that their exceptions lose no event and cause no retry.
         self._ready: deque[T | partial[object]] = deque()
@@ -157,18 +158,28 @@ class Reading(Events):
         # The versions or positions that existed at the first header.
         self.bounds = range(0)
         self.revisions = ReadRevisions(request.upcast)
-        # None: the read begins at a time, and has had no event.
+        # None: a time decides where the read begins, and it has had no event.
         self._next: int | None = None
         # All events have arrived. Reports can still follow, but a broken call is not resumed.
         self._is_complete = False
+        # The header does not say at which version such a read must end.
+        self._ends_by_time = self._is_stream and request.HasField("until_us" if self._step > 0 else "since_us")
+        # These describe the current call.
+        self._next_at_opening: int | None = None
+        self._has_new_removal = False
 
     async def _open(self) -> None:
         is_resumed = self.next_position is not None
         self._call, first = await self._caller.open(self._request, _mark_resumed(self.next_position))
         if not is_resumed:
             self._handle_header(first.header)
-        elif self._is_stream and self._next is None and first.header.removed.first_version > self.bounds.start:
-            self._report(IncompleteError(overtaken=True))
+            # A short read has all its events in one answer, so no removal can interrupt it.
+            self._is_complete |= self._ends_by_time and isinstance(first, ShortRead)
+        elif self._is_stream:
+            self._has_new_removal = first.header.removed.first_version > self.bounds.start
+            if self._has_new_removal and self._next is None:
+                self._report(IncompleteError(overtaken=True))
+        self._next_at_opening = self._next
 
     def _handle_header(self, header: Any) -> None:
         self.next_position = header.next_position
@@ -182,15 +193,27 @@ class Reading(Events):
         start = self._request.start_from
         if header.HasField("removed"):
             self._report_removed(header.removed, start)
-        if not start.HasField("time_us"):
+        if not (start.HasField("time_us") or self._request.HasField("since_us") or self._request.HasField("until_us")):
             at = self.bounds.stop if start.end else self.bounds.start if start.start else start.at
             self._continue_at(max(at, self.bounds.start) if self._step > 0 else min(at, self.bounds.stop - 1))
+        elif self._step < 0 and not start.start:
+            self._exclude_newer_events()
+
+    def _exclude_newer_events(self) -> None:
+        """Events that are appended after the first header must not use up the limit of a resumed backward read."""
+        request = self._request
+        start = request.start_from
+        if start.HasField("time_us"):
+            request.until_us = min(start.time_us, request.until_us) if request.HasField("until_us") else start.time_us
+            self._is_complete |= request.until_us < request.since_us
+        last = self.bounds.stop - 1
+        self._continue_at(min(start.at, last) if start.HasField("at") else last)
+        self._next = None
 
     async def _receive(self, call: Call) -> None:
         message = await receive_within(call, self._caller.timeout_s)
         if message is None:
-            self._check_version(self.bounds.stop if self._step > 0 else self.bounds.start - 1)
-            self._is_over = True
+            self._handle_end()
             return
         batch: EventBatch = message.events
         self.revisions.report(batch.upcast_revisions)
@@ -207,6 +230,18 @@ class Reading(Events):
                 self._is_complete |= not self._request.limit
         if batch.HasField("continue_at"):
             self._continue_at(batch.continue_at)
+
+    def _handle_end(self) -> None:
+        if not self._ends_by_time:
+            self._check_version(self.bounds.stop if self._step > 0 else self.bounds.start - 1)
+        elif not self._is_complete and self._next is not None:
+            if self._next != self._next_at_opening:
+                # The bound or a removal has ended the call. The header of a further call tells which.
+                self._close_call()
+                return
+            if self._has_new_removal:
+                self._report(IncompleteError(overtaken=True))
+        self._is_over = True
 
     async def _handle_break(self, error: ReckonError) -> None:
         if self._is_complete:
@@ -340,6 +375,6 @@ def _mark_resumed(position: int | None) -> tuple[tuple[str, str], ...]:
     return () if position is None else (("reckon-resumed", str(position)),)
 
 
-def _raise_incomplete(lack: IncompleteError) -> None:
+def raise_incomplete(lack: IncompleteError) -> None:
     lack.add_note("Pass a function as on_incomplete to receive this report and continue.")
     raise lack

@@ -58,6 +58,11 @@ class Event:
         return decode_time(self.raw.epoch_us)
 
     @property
+    def occurred_at(self) -> datetime | None:
+        """When the event happened according to its writer. Beyond the years 1 to 9999, use `raw.occurred_at_us`."""
+        return decode_time(self.raw.occurred_at_us) if self.raw.HasField("occurred_at_us") else None
+
+    @property
     def erased(self) -> bool:
         """Whether the encryption key is erased, so that `data` is empty."""
         return self.raw.erased

@@ -1,6 +1,7 @@
 """The methods of both clients."""
 
 from collections.abc import Callable, Iterable
+from datetime import datetime
 
 from google.protobuf.message import Message
 
@@ -16,6 +17,8 @@ from reckon.v1.streams_pb2 import (
     ReadRequest,
     TruncateRequest,
     TruncateResponse,
+    VersionAtRequest,
+    VersionAtResponse,
 )
 from reckon.v1.subscription_pb2 import Selector
 from reckon.v1.subscriptions_pb2 import FollowRequest
@@ -31,12 +34,14 @@ from .arguments import (
     check_text,
     encode_consistency,
     encode_start,
+    encode_stored_time,
+    encode_time_bounds,
 )
 from .calls import Caller, M
-from .cursors import Events, Following, OnIncomplete, Reading
+from .cursors import Events, Following, OnIncomplete, Reading, raise_incomplete
 from .decider import Decide, Decider, Decision, S
 from .encoding import Encoder
-from .errors import invalid
+from .errors import IncompleteError, invalid
 from .events import Event, Snapshot
 from .filters import Filter, Query, encode_filter
 from .log import log, warn_throttled
@@ -73,6 +78,8 @@ class Operations(SubscriptionOperations):
         stream: Text,
         *,
         start: Start | None = None,
+        since: datetime | None = None,
+        until: datetime | None = None,
         backward: bool = False,
         limit: int | None = None,
         consistency: Consistency = "linearizable",
@@ -81,10 +88,16 @@ class Operations(SubscriptionOperations):
     ) -> Events:
         """Reads a stream as it is at the first step. An unknown or deleted stream raises `NotFoundError`.
 
+        `since` and `until` select events by their `time`. Both are inclusive, in either direction.
         If events may be missing, the iterator raises an `IncompleteError`, or passes it to `on_incomplete`.
         """
+        since_us, until_us = encode_time_bounds(since, until)
         request = ReadRequest(
-            stream_id=check_text("stream", stream), consistency=encode_consistency(consistency), upcast=upcast
+            stream_id=check_text("stream", stream),
+            since_us=since_us,
+            until_us=until_us,
+            consistency=encode_consistency(consistency),
+            upcast=upcast,
         )
         return self._read(request, start, backward, limit, on_incomplete)
 
@@ -93,6 +106,8 @@ class Operations(SubscriptionOperations):
         filter: Filter | None = None,
         *,
         start: Start | None = None,
+        since: datetime | None = None,
+        until: datetime | None = None,
         backward: bool = False,
         limit: int | None = None,
         consistency: Consistency = "linearizable",
@@ -100,8 +115,13 @@ class Operations(SubscriptionOperations):
         on_incomplete: OnIncomplete | None = None,
     ) -> Events:
         """Like `read`, for all streams in the order of positions."""
+        since_us, until_us = encode_time_bounds(since, until)
         request = ReadAllRequest(
-            filter=encode_filter(filter), consistency=encode_consistency(consistency), upcast=upcast
+            filter=encode_filter(filter),
+            since_us=since_us,
+            until_us=until_us,
+            consistency=encode_consistency(consistency),
+            upcast=upcast,
         )
         return self._read(request, start, backward, limit, on_incomplete)
 
@@ -235,6 +255,30 @@ class Operations(SubscriptionOperations):
         """Returns the last version, or -1 for an unknown or deleted stream. Both are values for `expect`."""
         info = (await self.call(GetStreamRequest(stream_id=check_text("stream", stream)), GetStreamResponse)).stream
         return info.last_version if info.exists else -1
+
+    async def version_at(
+        self,
+        stream: Text,
+        time: datetime,
+        *,
+        consistency: Consistency = "linearizable",
+        on_incomplete: OnIncomplete | None = None,
+    ) -> int:
+        """Returns the version of the last event that was stored at `time` or earlier, or -1 if there is none.
+
+        If that event is removed, it raises an `IncompleteError`, or passes it to `on_incomplete` and returns -1. An
+        unknown or deleted stream raises `NotFoundError`.
+        """
+        request = VersionAtRequest(
+            stream_id=check_text("stream", stream),
+            time_us=encode_stored_time("time", time),
+            consistency=encode_consistency(consistency),
+        )
+        answer = await self.call(request, VersionAtResponse)
+        if answer.HasField("removed"):
+            report = on_incomplete or raise_incomplete
+            await self._caller.transport.resolve(report(IncompleteError(removed=answer.removed)))
+        return answer.version
 
     async def delete_stream(self, stream: Text, *, expect: Expect) -> DeleteResponse:
         """Deletes a stream with its snapshots. A later append continues its versions."""
