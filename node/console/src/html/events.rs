@@ -45,7 +45,7 @@ pub fn of_stream(events: &[v1::Event], unfolds: bool) -> Markup {
 }
 
 pub fn event_link(stream: &str, version: u64, event_type: &str) -> Markup {
-    html! { a.name.event href=(event_address("/event", stream, version)) title=(event_type) { (event_type) } }
+    html! { a.name.event.keeps-end dir="auto" href=(event_address("/event", stream, version)) title=(event_type) { span { (event_type) } } }
 }
 
 pub fn filter_failures(failures: Option<v1::FilterFailures>) -> Markup {

@@ -58,7 +58,7 @@ fn subtree(
         li {
             a.outside[!is_new] href=(event_address("/event", &node.stream_id, node.version))
                 title={ (node.event_type) " " (place) } aria-current=[(is_new && id == current).then_some("page")] {
-                b { (node.event_type) }
+                b.keeps-end dir="auto" { span { (node.event_type) } }
                 small { @if is_new { (place) } @else { "again: a cycle" } }
             }
             @if !effects.is_empty() {

@@ -66,6 +66,11 @@ pub fn link(path: &str, parameter: &str, name: &str) -> Markup {
     html! { a.name href=(address(path, parameter, name)) title=(name) { (name) } }
 }
 
+/// A link to the page that has an event type as its only parameter. A long type keeps its end.
+pub fn type_link(path: &str, event_type: &str) -> Markup {
+    html! { a.name.keeps-end dir="auto" href=(address(path, "type", event_type)) title=(event_type) { span { (event_type) } } }
+}
+
 pub fn field(query: &Query, name: &str, label: &str, example: &str) -> Markup {
     html! {
         label { (label) input name=(name) value=[query.get(name)] placeholder=(example) spellcheck="false"; }

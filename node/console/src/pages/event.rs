@@ -10,6 +10,7 @@ use reckon_api::v1::{self, causation_client::CausationClient};
 use crate::asking::ask_any;
 use crate::html::{
     Page, Section, count, counted, data, empty, events, fact, graph, link, notice, pager, time,
+    type_link,
 };
 use crate::query::{address, event_address};
 use crate::reading::start_at;
@@ -141,7 +142,7 @@ fn details(event: &v1::Event) -> Markup {
         dl.card.facts {
             (fact("Id", html! { code { (event.event_id) } }))
             (fact("Position", event.position))
-            (fact("Type", link("/search", "type", &event.event_type)))
+            (fact("Type", type_link("/search", &event.event_type)))
             (fact("Schema version", event.schema_version))
             @if !event.tags.is_empty() {
                 (fact("Tags", html! { @for tag in &event.tags { a.badge.name href=(address("/search", "tag", tag)) { (tag) } " " } }))

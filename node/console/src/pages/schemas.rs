@@ -3,7 +3,7 @@
 use maud::{Markup, html};
 use reckon_api::v1;
 
-use crate::html::{Page, Section, Tone, badge, data, empty, fact, link, pager, table, time};
+use crate::html::{Page, Section, Tone, badge, data, empty, fact, pager, table, time, type_link};
 use crate::query::address;
 use crate::{Console, Failure, Query};
 
@@ -14,7 +14,7 @@ pub(crate) async fn list(console: Console, query: Query) -> Result<Page, Failure
     let rows = html! {
         @for schema in schemas {
             tr {
-                td.wide { (link("/schema", "type", &schema.event_type)) }
+                td.wide { (type_link("/schema", &schema.event_type)) }
                 td { (enforcement(schema.enforcement())) }
                 td.number { (schema.versions.last().unwrap_or(&0)) }
                 td { (time(schema.registered_at_us)) }

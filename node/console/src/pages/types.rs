@@ -6,7 +6,7 @@ use reckon_api::client::Error;
 use reckon_api::{Client, v1};
 
 use super::lag;
-use crate::html::{Page, Section, count, empty, link, pager, table};
+use crate::html::{Page, Section, count, empty, pager, table, type_link};
 use crate::{Console, Failure, Query, limits};
 
 pub(crate) async fn list(console: Console, query: Query) -> Result<Page, Failure> {
@@ -23,7 +23,7 @@ pub(crate) async fn list(console: Console, query: Query) -> Result<Page, Failure
     let rows = html! {
         @for (index, name) in page.types.iter().enumerate() {
             tr {
-                td.wide { (link("/search", "type", name)) }
+                td.wide { (type_link("/search", name)) }
                 @match counts.get(index) {
                     Some(Ok(answer)) => td.number { @if answer.removed.is_some() { small { "without removed ones " } } (count(answer.events)) },
                     Some(Err(error)) => td.text { (error) },

@@ -75,6 +75,21 @@ async function readPages(path, number) {
   return cells.map((cell) => cell.trim());
 }
 
+/** Runs in the page. Returns for each text the width of its box, and the offset of each character from the left edge. */
+function locateCharacters(elements) {
+  return elements.map((element) => {
+    const { left, width } = element.closest("a, b").getBoundingClientRect();
+    const offsets = [...element.textContent].map((_, index) => {
+      const character = document.createRange();
+      character.setStart(element.firstChild, index);
+      character.setEnd(element.firstChild, index + 1);
+      const [box] = character.getClientRects();
+      return box.left + box.width / 2 - left;
+    });
+    return { title: element.closest("a").title, width, offsets };
+  });
+}
+
 test("pages of an empty store say so", async () => {
   await audit("empty-overview", "/", "No events yet");
   await audit("empty-search", "/search?where=true", "No event matches");
@@ -161,6 +176,25 @@ test("markup stays text, and numbers stay exact", async () => {
   const paths = ["streams?prefix", "search?tag", "related?cause", "subscription?name", "schema?type", "link?name"];
   for (const path of paths) await audit(`long-${path.split("?")[0]}`, `/${path}=${long}`, LONG);
   for (const list of ["subscriptions", "schemas", "links"]) await audit(`long-${list}`, `/${list}`, LONG);
+});
+
+test("a long type keeps its end and its order", async () => {
+  const latin = `(${"shop.domain.".repeat(8)}orders:Order.ItemAdded)!`;
+  const hebrew = `(${"חנות.הזמנות.".repeat(12)}נוספה)!`;
+  for (const [type, stream, step] of [[latin, "latin", 1], [hebrew, "hebrew", -1]]) {
+    append([{ stream, type, data: {}, causation_id: id(10411) }]);
+    reckon("schema register --version 1", type);
+    for (const path of [`/stream?name=${stream}`, `/event?stream=${stream}&version=0`, "/types", "/schemas"]) {
+      await page.goto(path);
+      const places = await page.locator("main :is(a, b)").getByText(type, { exact: true }).evaluateAll(locateCharacters);
+      assert.equal(places.length, path.startsWith("/event") ? 2 : 1, path);
+      for (const { title, width, offsets } of places) {
+        assert(title.startsWith(type), path);
+        assert(offsets.slice(-6).every((it) => it > 0 && it < width), `${path} hides the end of ${type}`);
+        assert.deepEqual(offsets, offsets.toSorted((a, b) => step * (a - b)), `${path} reorders ${type}`);
+      }
+    }
+  }
 });
 
 test("pages say what they lack", async () => {
