@@ -16192,6 +16192,10 @@ pub struct ImportRequest {
     /// Accepts an event with an `encryption_key` for a stream that this store does not encrypt.
     #[prost(bool, tag = "3")]
     pub allow_plain: bool,
+    /// Needs `preserve` and feature level 9. Refuses a stream that begins above version 0. An event with the `version`
+    /// 2⁶⁴ − 1 gets the next version of its stream.
+    #[prost(bool, tag = "4")]
+    pub whole_streams: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImportResponse {
@@ -16201,6 +16205,9 @@ pub struct ImportResponse {
     /// The number of events that were already stored.
     #[prost(uint64, tag = "2")]
     pub skipped: u64,
+    /// The store had only events with preserved times. After this request without `preserve`, it accepts no more of them.
+    #[prost(bool, tag = "3")]
+    pub ended_preservation: bool,
 }
 /// Generated client implementations.
 pub mod transfer_client {

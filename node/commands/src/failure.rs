@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use reckon_api::Reason;
 use reckon_api::client::{self, Error, OptionsError, Outcome};
+use reckon_import::Stop;
 use reckon_program::credentials::InvalidCredentials;
 use reckon_security::secrets;
 use serde::Serialize;
@@ -39,6 +40,9 @@ pub enum Failure {
     /// A line of an import is invalid, or the store refused it.
     #[error("line {line}: {source} ({acknowledged} events before it are stored)")]
     Import { line: u64, acknowledged: u64, source: Box<Failure> },
+    /// The store has not stored an event of a database.
+    #[error("{event}: {source}")]
+    Move { event: String, source: Box<Failure> },
     /// The store did not reach the wanted state in time.
     #[error("the store is not {wanted} after {} ms: {last}", waited.as_millis())]
     WaitTimeout { wanted: &'static str, waited: Duration, last: String },
@@ -81,6 +85,12 @@ impl From<client::Error> for Failure {
     }
 }
 
+impl From<Stop> for Failure {
+    fn from(stop: Stop) -> Self {
+        Self::of_stop(stop, None)
+    }
+}
+
 impl From<InvalidCredentials> for Failure {
     fn from(error: InvalidCredentials) -> Self {
         Self::usage(error.to_string())
@@ -90,6 +100,15 @@ impl From<InvalidCredentials> for Failure {
 impl Failure {
     pub fn usage(message: impl Into<String>) -> Self {
         Self::Usage { message: message.into(), hint: None }
+    }
+
+    /// Converts the reason for which an import has ended.
+    pub fn of_stop(stop: Stop, hint: Option<&'static str>) -> Self {
+        match (stop, hint) {
+            (Stop::Store(source), Some(hint)) => Self::Hinted { source, hint: hint.to_owned() },
+            (Stop::Store(error), None) => Self::Client(error),
+            (other, hint) => Self::Usage { message: other.to_string(), hint },
+        }
     }
 
     /// Fails with the most telling error if no endpoint has answered.
@@ -156,7 +175,7 @@ impl Failure {
                 Outcome::Usage => EXIT_USAGE,
                 Outcome::Unavailable => EXIT_UNAVAILABLE,
             },
-            Self::Import { source, .. } => source.exit_code(),
+            Self::Import { source, .. } | Self::Move { source, .. } => source.exit_code(),
             Self::NoAnswer | Self::WaitTimeout { .. } | Self::Source { retryable: true, .. } => {
                 EXIT_UNAVAILABLE
             }
@@ -176,7 +195,7 @@ impl Failure {
     fn client_error(&self) -> Option<&client::Error> {
         match self {
             Self::Client(error) | Self::Hinted { source: error, .. } => Some(error),
-            Self::Import { source, .. } => source.client_error(),
+            Self::Import { source, .. } | Self::Move { source, .. } => source.client_error(),
             _ => None,
         }
     }
@@ -239,6 +258,12 @@ impl Failure {
                     Some(format!("{hint}`--from-line {line}` continues there"))
                 }
             },
+            Self::Move { source, .. } => source.hint().or_else(|| {
+                Some(
+                    "the events before it are stored; the next run continues with this one"
+                        .to_owned(),
+                )
+            }),
             Self::Input { name, .. } if name.contains("://") => Some(
                 "this argument names a file; `reckon import --from` takes a database".to_owned(),
             ),

@@ -1,5 +1,6 @@
 //! One call: sequential attempts until an answer, a permanent refusal or the deadline.
 
+use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
 use futures::FutureExt as _;
@@ -49,6 +50,25 @@ impl Client {
     /// Like [`Client::call`], for calls that read much data and may take long: one attempt may use the whole deadline.
     pub(super) async fn call_long<M: UnaryRequest>(&self, message: M) -> Result<M::Answer, Error> {
         Ok(self.send_encoded(encode(message), AttemptTimeout::Long).await?.restore())
+    }
+
+    /// Like [`Client::call_long`], and also returns the number of attempts.
+    pub(super) async fn call_long_counting<M: UnaryRequest>(
+        &self,
+        message: M,
+    ) -> Result<(M::Answer, u32), Error> {
+        let call = encode(message);
+        let attempts = AtomicU32::new(0);
+        let attempt = |target: Target, timeout| {
+            attempts.fetch_add(1, Relaxed);
+            let call = call.clone();
+            async move {
+                within(&target.address, timeout, call.send(target.channel, timed((), timeout)))
+                    .await
+            }
+        };
+        let answer = self.until_answered_each(self.shared.options.deadline, attempt).await?;
+        Ok((answer.restore(), attempts.into_inner()))
     }
 
     /// Like [`Client::call_long`], but the default deadline does not end an attempt. The node ends work that does not

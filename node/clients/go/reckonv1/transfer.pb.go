@@ -30,7 +30,10 @@ type ImportRequest struct {
 	// Default: the store assigns both, and an `epoch_us` above 0 becomes `occurred_at_us` if that is absent.
 	Preserve bool `protobuf:"varint,2,opt,name=preserve,proto3" json:"preserve,omitempty"`
 	// Accepts an event with an `encryption_key` for a stream that this store does not encrypt.
-	AllowPlain    bool `protobuf:"varint,3,opt,name=allow_plain,json=allowPlain,proto3" json:"allow_plain,omitempty"`
+	AllowPlain bool `protobuf:"varint,3,opt,name=allow_plain,json=allowPlain,proto3" json:"allow_plain,omitempty"`
+	// Needs `preserve` and feature level 9. Refuses a stream that begins above version 0. An event with the `version`
+	// 2⁶⁴ − 1 gets the next version of its stream.
+	WholeStreams  bool `protobuf:"varint,4,opt,name=whole_streams,json=wholeStreams,proto3" json:"whole_streams,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -86,14 +89,23 @@ func (x *ImportRequest) GetAllowPlain() bool {
 	return false
 }
 
+func (x *ImportRequest) GetWholeStreams() bool {
+	if x != nil {
+		return x.WholeStreams
+	}
+	return false
+}
+
 type ImportResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of events that this request has stored.
 	Imported uint64 `protobuf:"varint,1,opt,name=imported,proto3" json:"imported,omitempty"`
 	// The number of events that were already stored.
-	Skipped       uint64 `protobuf:"varint,2,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Skipped uint64 `protobuf:"varint,2,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	// The store had only events with preserved times. After this request without `preserve`, it accepts no more of them.
+	EndedPreservation bool `protobuf:"varint,3,opt,name=ended_preservation,json=endedPreservation,proto3" json:"ended_preservation,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ImportResponse) Reset() {
@@ -140,19 +152,28 @@ func (x *ImportResponse) GetSkipped() uint64 {
 	return 0
 }
 
+func (x *ImportResponse) GetEndedPreservation() bool {
+	if x != nil {
+		return x.EndedPreservation
+	}
+	return false
+}
+
 var File_reckon_v1_transfer_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_transfer_proto_rawDesc = "" +
 	"\n" +
-	"\x18reckon/v1/transfer.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"v\n" +
+	"\x18reckon/v1/transfer.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\x9b\x01\n" +
 	"\rImportRequest\x12(\n" +
 	"\x06events\x18\x01 \x03(\v2\x10.reckon.v1.EventR\x06events\x12\x1a\n" +
 	"\bpreserve\x18\x02 \x01(\bR\bpreserve\x12\x1f\n" +
 	"\vallow_plain\x18\x03 \x01(\bR\n" +
-	"allowPlain\"F\n" +
+	"allowPlain\x12#\n" +
+	"\rwhole_streams\x18\x04 \x01(\bR\fwholeStreams\"u\n" +
 	"\x0eImportResponse\x12\x1a\n" +
 	"\bimported\x18\x01 \x01(\x04R\bimported\x12\x18\n" +
-	"\askipped\x18\x02 \x01(\x04R\askipped2`\n" +
+	"\askipped\x18\x02 \x01(\x04R\askipped\x12-\n" +
+	"\x12ended_preservation\x18\x03 \x01(\bR\x11endedPreservation2`\n" +
 	"\bTransfer\x12T\n" +
 	"\x06Import\x12\x18.reckon.v1.ImportRequest\x1a\x19.reckon.v1.ImportResponse\"\x15\xb2\x85\x1c\rstream/append\xb8\x85\x1c\x01B?\n" +
 	"\rdev.reckon.v1B\rTransferProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3"

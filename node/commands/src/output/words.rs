@@ -1,13 +1,9 @@
 //! Words for numbers, durations and values of the protocol.
 
 use reckon_api::v1;
+pub use reckon_import::count;
 
 use crate::output;
-
-/// A number with its noun, which has a plural with `s`.
-pub fn count(number: u64, noun: &str) -> String {
-    if number == 1 { format!("1 {noun}") } else { format!("{number} {noun}s") }
-}
 
 /// Names the subscription or the link that holds events back.
 pub fn describe_holder(name: &str) -> String {

@@ -31,7 +31,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use super::archives::ArchiveCommand;
 use super::expectation::Expectation;
 use super::holds::Release;
-use super::import::ImportCommand;
+use super::import::{ImportCommand, ImportMode};
 use super::incarnation::IncarnationCommand;
 use super::keys::KeyCommand;
 use super::level::FeatureLevel;
@@ -187,6 +187,9 @@ pub fn level_needed(command: &[u8]) -> FeatureLevel {
     match command.get(1) {
         Some(&KIND_SUBSCRIPTION) if command.get(2) == Some(&KIND_CONFIRM_ERASURES) => {
             FeatureLevel::READERS
+        }
+        Some(&KIND_IMPORT) if command.get(2) == Some(&(ImportMode::PreserveWhole as u8)) => {
+            FeatureLevel::MOVES
         }
         Some(KIND_RELEASE..) => FeatureLevel::HOLDS,
         Some(&KIND_INCARNATION) => FeatureLevel::SEALED_KEYS,

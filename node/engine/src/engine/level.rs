@@ -65,6 +65,8 @@ impl FeatureLevel {
     pub const SUCCESSION: Self = Self::COMPARED_HEADS;
     /// The same level adds the erasures that the reader of a subscription owes, and the command that confirms them.
     pub const READERS: Self = Self::COMPARED_HEADS;
+    /// The same level adds imports of whole streams, and subscriptions that do not end the preservation of times.
+    pub const MOVES: Self = Self::COMPARED_HEADS;
     /// The highest level that this program supports.
     pub const NEWEST: Self = Self::COMPARED_HEADS;
 

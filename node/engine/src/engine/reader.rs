@@ -176,8 +176,12 @@ impl StateReader {
 
     /// Whether the store still accepts imports with their versions and times. Any other write ends that.
     pub fn accepts_preserved(&self) -> bool {
-        let state = &self.engine.read().state;
-        state.imported.next_position == state.next_position
+        self.engine.read().accepts_preserved()
+    }
+
+    /// Whether the store has events with preserved times, and accepts further ones.
+    pub fn is_preserving(&self) -> bool {
+        self.engine.read().is_preserving()
     }
 
     /// Whether the store is open to clients.

@@ -30,6 +30,9 @@ pub fn import_events(request: &v1::ImportRequest) -> Result<Vec<ImportEvent>, St
     if count > EVENTS.maximum {
         return Err(limit_exceeded("events", EVENTS, count, "events", SEND_SEVERAL));
     }
+    if request.whole_streams && !request.preserve {
+        return Err(invalid_field("whole_streams", "true", "needs `preserve`"));
+    }
     let mut events = Vec::with_capacity(count);
     for (index, event) in request.events.iter().enumerate() {
         check_names(index, event, request.preserve)?;
@@ -62,7 +65,7 @@ pub fn not_encrypted(index: usize, key: &str) -> Status {
 }
 
 pub(super) fn import_refusal(refusal: &ImportRefusal) -> Status {
-    let message = format!("{refusal}; an import without preserve assigns new versions and times");
+    let message = refusal.to_string();
     let (event_id, field, value) = match *refusal {
         ImportRefusal::NotEmpty { position } => {
             return Reason::StoreNotEmpty.status(message, [("position", position.to_string())]);

@@ -31,7 +31,7 @@ fn recorded(number: u64, stream: &str) -> v1::Event {
 }
 
 fn request(events: Vec<v1::Event>, preserve: bool) -> v1::ImportRequest {
-    v1::ImportRequest { events, preserve, allow_plain: false }
+    v1::ImportRequest { events, preserve, ..Default::default() }
 }
 
 async fn without_positions(node: &NodeProcess) -> Vec<v1::Event> {

@@ -43,18 +43,22 @@ impl Engine {
             }
             heads.insert(stream_id, head);
         }
-        if mode == ImportMode::Preserve
-            && let Err(refusal) = self.check_preserved(&new, &heads)
+        if mode.preserves()
+            && let Err(refusal) = self.check_preserved(&new, &heads, mode)
         {
             return Ok(Outcome::Refused(refusal.into()));
         }
         for event in &new {
             let stream_id = event.record.stream_id();
             let head = self.active.head_here(stream_id).copied().or_else(|| heads[stream_id]);
-            if mode == ImportMode::Preserve {
-                self.push_preserved(event, head);
-            } else {
-                self.push(event.record.clone(), head);
+            match mode {
+                ImportMode::Preserve => self.push_preserved(event, head),
+                ImportMode::PreserveWhole => {
+                    self.push_at_time(event.record.clone(), head, event.epoch_us);
+                }
+                ImportMode::Append | ImportMode::Restore => {
+                    self.push(event.record.clone(), head);
+                }
             }
         }
         let imported = new.len() as u64;
@@ -63,8 +67,7 @@ impl Engine {
 
     /// Of the system streams, only the metadata of streams can be imported.
     fn may_import(&self, stream_id: &str, mode: ImportMode) -> bool {
-        let has_metadata =
-            mode == ImportMode::Preserve && self.level() >= FeatureLevel::SEALED_KEYS;
+        let has_metadata = mode.preserves() && self.level() >= FeatureLevel::SEALED_KEYS;
         !is_system_stream(described_stream(stream_id).filter(|_| has_metadata).unwrap_or(stream_id))
     }
 
@@ -106,16 +109,17 @@ impl Engine {
         &self,
         events: &[&ImportEvent],
         heads: &BTreeMap<&str, Option<Head>>,
+        mode: ImportMode,
     ) -> Result<(), ImportRefusal> {
         let position = self.state.imported.next_position;
-        if !events.is_empty() && position != self.state.next_position {
+        if !events.is_empty() && !self.accepts_preserved() {
             return Err(ImportRefusal::NotEmpty { position });
         }
         let (mut minimum, now_us) = (self.state.imported.epoch_us, self.state.epoch_us);
         let mut next_versions: BTreeMap<&str, u64> = BTreeMap::new();
         for event in events {
             let (stream_id, event_id) = (event.record.stream_id(), event.event().event_id);
-            let (version, epoch_us) = (event.version, event.epoch_us);
+            let epoch_us = event.epoch_us;
             if epoch_us < minimum {
                 return Err(ImportRefusal::TimeDecreases { event_id, epoch_us, minimum });
             }
@@ -123,7 +127,10 @@ impl Engine {
                 return Err(ImportRefusal::TimeInFuture { event_id, epoch_us, maximum: now_us });
             }
             let stored = heads[stream_id].map(|head| head.next_version);
-            match next_versions.get(stream_id).copied().or(stored) {
+            let first = (mode == ImportMode::PreserveWhole).then_some(0);
+            let next = next_versions.get(stream_id).copied().or(stored).or(first);
+            let version = event.demanded_version(mode).or(next).unwrap_or_default();
+            match next {
                 Some(next) if next != version => {
                     return Err(ImportRefusal::VersionGap { event_id, version, next });
                 }
@@ -156,19 +163,30 @@ impl Engine {
         &mut self,
         record: RecordView,
         head: Option<Head>,
-    ) {
-        if self.state.imported.next_position == self.state.next_position {
-            self.push_at_time(record, head, self.state.imported.epoch_us);
+    ) -> u64 {
+        if self.accepts_preserved() {
+            self.push_at_time(record, head, self.state.imported.epoch_us)
         } else {
-            self.push(record, head);
+            self.push(record, head)
         }
     }
 
-    fn push_at_time(&mut self, record: RecordView, head: Option<Head>, epoch_us: u64) {
+    /// Whether the store still accepts imports with their versions and times.
+    pub(in crate::engine) const fn accepts_preserved(&self) -> bool {
+        self.state.imported.next_position == self.state.next_position
+    }
+
+    /// Whether the store has events with preserved times, and accepts further ones.
+    pub(in crate::engine) const fn is_preserving(&self) -> bool {
+        self.accepts_preserved() && self.state.imported.epoch_us > 0
+    }
+
+    fn push_at_time(&mut self, record: RecordView, head: Option<Head>, epoch_us: u64) -> u64 {
         let now_us = std::mem::replace(&mut self.state.epoch_us, epoch_us);
-        self.push(record, head);
+        let last_version = self.push(record, head);
         self.state.epoch_us = now_us;
         self.state.imported = Imported { next_position: self.state.next_position, epoch_us };
+        last_version
     }
 }
 

@@ -5,7 +5,7 @@
 //! ```
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use reckon_api::canonical_id;
+use reckon_api::{canonical_id, v1};
 
 use crate::engine::{CorruptCommand, RecordedEvent};
 use crate::event::codec::{Reader, put_prefixed, put_varint};
@@ -37,9 +37,18 @@ pub enum ImportMode {
     Preserve = 1,
     /// Like `Append`, for events from an archive. Schemas do not apply to them.
     Restore = 2,
+    /// Like `Preserve`, but each stream begins at version 0, and an event may leave its version to the store.
+    PreserveWhole = 3,
 }
 
-/// An event to import. Only [`ImportMode::Preserve`] uses its version and time.
+impl ImportMode {
+    /// Whether the events keep their times.
+    pub const fn preserves(self) -> bool {
+        matches!(self, Self::Preserve | Self::PreserveWhole)
+    }
+}
+
+/// An event to import. Its version and time count only in a mode that [preserves](ImportMode::preserves) them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ImportEvent {
     /// Contains exactly one event.
@@ -52,6 +61,13 @@ pub struct ImportEvent {
 impl ImportEvent {
     pub fn event(&self) -> EventView<'_> {
         self.record.events().next().expect("a record has at least one event")
+    }
+
+    /// The version that this event demands. `None`: the next one of its stream.
+    pub(super) fn demanded_version(&self, mode: ImportMode) -> Option<u64> {
+        let is_open =
+            mode == ImportMode::PreserveWhole && self.version == v1::ImportRequest::NEXT_VERSION;
+        (!is_open).then_some(self.version)
     }
 
     /// Whether this event repeats an event that a reader has returned. Compares the data if both have it as plain text.
@@ -85,10 +101,11 @@ impl ImportEvent {
         {
             event.correlation_id = existing.event.correlation_id;
         }
-        let is_preserved = (self.version, self.epoch_us) == (existing.version, existing.epoch_us);
+        let is_preserved = self.epoch_us == existing.epoch_us
+            && self.demanded_version(mode).is_none_or(|version| version == existing.version);
         event == existing.event
             && self.record.stream_id() == existing.stream_id
-            && (mode != ImportMode::Preserve || is_preserved)
+            && (!mode.preserves() || is_preserved)
     }
 }
 
@@ -125,6 +142,7 @@ impl ImportCommand {
             0 => ImportMode::Append,
             1 => ImportMode::Preserve,
             2 => ImportMode::Restore,
+            3 => ImportMode::PreserveWhole,
             _ => return Err(CorruptCommand::Invalid("the import has an unknown mode")),
         };
         let count = reader.varint_u32()? as usize;

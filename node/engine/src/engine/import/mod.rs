@@ -40,8 +40,8 @@ pub enum ImportRefusal {
     TimeInFuture { event_id: Uuid, epoch_us: u64, maximum: u64 },
 }
 
-/// The start of the store that consists of events with preserved versions and times, and of notices about links and
-/// schemas.
+/// The start of the store that consists of events with preserved versions and times, and of notices about links,
+/// schemas and subscriptions.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Imported {
     /// The position after the last of these events.

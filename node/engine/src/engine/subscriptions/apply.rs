@@ -12,12 +12,14 @@ use super::command::{
 };
 use super::erasures::{AppliedErasures, ReaderErasures};
 use super::journal::{
-    SUBSCRIPTIONS_STREAM, dropped_record, journal_stream, notice_record, parked_record,
+    JournalPlace, SUBSCRIPTIONS_STREAM, dropped_record, journal_stream, notice_record,
+    parked_record,
 };
 use super::state::{Progress, SubscriptionState};
 use super::version_set::VersionSet;
 use crate::engine::DefinitionChange;
 use crate::engine::Engine;
+use crate::engine::FeatureLevel;
 use crate::engine::error::ReadError;
 use crate::engine::expectation::Expectation;
 use crate::engine::outcome::Outcome;
@@ -210,14 +212,14 @@ impl Engine {
     ) -> Result<u64, ReadError> {
         let journal = journal_stream(name);
         if !dropped.is_empty() {
-            let record = dropped_record(&journal, dropped, self.state.next_position);
-            self.push_system_record(&journal, record)?;
+            let record = dropped_record(&journal, dropped, self.journal_place());
+            self.push_journal_record(&journal, record)?;
         }
         if parked.is_empty() {
             return Ok(0);
         }
-        let record = parked_record(&journal, parked, self.state.next_position);
-        let last = self.push_system_record(&journal, record)?;
+        let record = parked_record(&journal, parked, self.journal_place());
+        let last = self.push_journal_record(&journal, record)?;
         Ok(last + 1 - parked.len() as u64)
     }
 
@@ -270,10 +272,34 @@ impl Engine {
         change: DefinitionChange,
         definition: &[u8],
     ) -> Result<u64, ReadError> {
-        let position = self.state.next_position;
-        self.push_system_record(SUBSCRIPTIONS_STREAM, notice_record(change, definition, position))?;
+        let place = self.journal_place();
+        self.push_journal_record(SUBSCRIPTIONS_STREAM, notice_record(change, definition, place))?;
         self.state.subscriptions.changes += 1;
-        Ok(position)
+        Ok(place.position)
+    }
+
+    fn journal_place(&self) -> JournalPlace {
+        let occurred_at_us =
+            self.journals_between_imports().then_some(self.state.epoch_us.cast_signed());
+        JournalPlace { position: self.state.next_position, occurred_at_us }
+    }
+
+    /// A read model can fill while a history is imported, so its subscription must not end that import.
+    fn journals_between_imports(&self) -> bool {
+        self.level() >= FeatureLevel::MOVES && self.accepts_preserved()
+    }
+
+    fn push_journal_record(
+        &mut self,
+        stream_id: &str,
+        record: RecordView,
+    ) -> Result<u64, ReadError> {
+        if !self.journals_between_imports() {
+            return self.push_system_record(stream_id, record);
+        }
+        let head = self.head(stream_id)?;
+        self.active.add_record_bytes(record.bytes().len());
+        Ok(self.push_between_imports(record, head))
     }
 
     /// Appends a record to a system stream and returns the version of its last event.

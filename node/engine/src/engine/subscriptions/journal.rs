@@ -36,6 +36,14 @@ pub fn journal_stream(name: &str) -> String {
     format!("{JOURNAL_PREFIX}{name}")
 }
 
+/// Where and when the next system event about a subscription is written.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct JournalPlace {
+    pub position: u64,
+    /// The time of the change, if the store gives the event the earlier time of an imported one.
+    pub occurred_at_us: Option<i64>,
+}
+
 /// A notice about a subscription.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SubscriptionNotice {
@@ -82,22 +90,23 @@ struct DroppedData {
 pub(super) fn notice_record(
     change: DefinitionChange,
     definition: &[u8],
-    position: u64,
+    place: JournalPlace,
 ) -> RecordView {
     let event_type = match change {
         DefinitionChange::Created => TYPE_CREATED,
         DefinitionChange::Updated => TYPE_UPDATED,
         DefinitionChange::Deleted => TYPE_DELETED,
     };
-    let mut draft = EventDraft::new(event_id_at(position), event_type, definition);
+    let mut draft = EventDraft::new(event_id_at(place.position), event_type, definition);
+    draft.occurred_at_us = place.occurred_at_us;
     draft.data_content_type = DEFINITION_CONTENT_TYPE;
     encode_record(SUBSCRIPTIONS_STREAM, &[draft])
         .expect("a stream name and one event make a record")
 }
 
 /// Creates the journal entries about parked events, of which there must be at least one. The first entry is at
-/// `position`.
-pub(super) fn parked_record(journal: &str, parked: &[&Parked], position: u64) -> RecordView {
+/// `place`.
+pub(super) fn parked_record(journal: &str, parked: &[&Parked], place: JournalPlace) -> RecordView {
     let data = parked.iter().map(|parked| {
         encode_json(&ParkedData {
             position: parked.position,
@@ -110,28 +119,46 @@ pub(super) fn parked_record(journal: &str, parked: &[&Parked], position: u64) ->
             holds_key: parked.holds_key,
         })
     });
-    entries_record(journal, TYPE_PARKED, &data.collect::<Vec<_>>(), position)
+    entries_record(journal, TYPE_PARKED, &data.collect::<Vec<_>>(), place)
 }
 
 /// Creates the journal entries about dropped events, of which there must be at least one. The first entry is at
-/// `position`.
-pub(super) fn dropped_record(journal: &str, dropped: &[Dropped], position: u64) -> RecordView {
+/// `place`.
+pub(super) fn dropped_record(
+    journal: &str,
+    dropped: &[Dropped],
+    place: JournalPlace,
+) -> RecordView {
     let data = dropped.iter().map(|&Dropped { first_position, last_position, events }| {
         encode_json(&DroppedData { first_position, last_position, events })
     });
-    entries_record(journal, TYPE_DROPPED, &data.collect::<Vec<_>>(), position)
+    entries_record(journal, TYPE_DROPPED, &data.collect::<Vec<_>>(), place)
 }
 
-fn entries_record(journal: &str, event_type: &str, data: &[Vec<u8>], position: u64) -> RecordView {
-    let drafts: Vec<_> = (position..)
+fn entries_record(
+    journal: &str,
+    event_type: &str,
+    data: &[Vec<u8>],
+    place: JournalPlace,
+) -> RecordView {
+    let drafts: Vec<_> = (place.position..)
         .zip(data)
-        .map(|(position, data)| EventDraft::new(event_id_at(position), event_type, data))
+        .map(|(position, data)| {
+            let mut draft = EventDraft::new(event_id_at(position), event_type, data);
+            draft.occurred_at_us = place.occurred_at_us;
+            draft
+        })
         .collect();
     encode_record(journal, &drafts).expect("a stream name and events make a record")
 }
 
 fn encode_json(data: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(data).expect("texts and numbers are always JSON")
+}
+
+/// When the change has happened, in microseconds since 1970 UTC.
+fn time_of_change(recorded: &RecordedEvent) -> u64 {
+    recorded.event().occurred_at_us.map_or(recorded.epoch_us, i64::cast_unsigned)
 }
 
 fn event_id_at(position: u64) -> Uuid {
@@ -150,7 +177,7 @@ impl SubscriptionNotice {
         };
         Some(Self {
             position: recorded.position,
-            epoch_us: recorded.epoch_us,
+            epoch_us: time_of_change(recorded),
             change,
             definition: Bytes::copy_from_slice(event.data),
         })
@@ -178,7 +205,7 @@ impl JournalEntry {
         let data: ParkedData = serde_json::from_slice(event.data).ok()?;
         Some(Self {
             version: recorded.version,
-            epoch_us: recorded.epoch_us,
+            epoch_us: time_of_change(recorded),
             parked: Parked {
                 position: data.position,
                 stream_id: data.stream_id,

@@ -35,7 +35,11 @@ pub(super) struct Batch {
 impl Batch {
     pub fn of_request(request: v1::ImportRequest) -> Result<Self, Status> {
         let events = wire::import_events(&request)?;
-        let mode = if request.preserve { ImportMode::Preserve } else { ImportMode::Append };
+        let mode = match (request.preserve, request.whole_streams) {
+            (true, true) => ImportMode::PreserveWhole,
+            (true, false) => ImportMode::Preserve,
+            (false, _) => ImportMode::Append,
+        };
         let old_keys = if request.allow_plain {
             Vec::new()
         } else {

@@ -39,8 +39,13 @@ impl TransferService {
         request: v1::ImportRequest,
     ) -> Result<v1::ImportResponse, Status> {
         leading.require_level(FeatureLevel::DATA)?;
+        if request.whole_streams {
+            leading.require_level(FeatureLevel::MOVES)?;
+        }
+        let ends_preservation = !request.preserve && leading.member.reader().is_preserving();
         let batch = leading.member.offload().run(move || Batch::of_request(request)).await?;
         let ImportOutcome { imported, skipped } = self.importer.import(&leading, batch).await?;
-        Ok(v1::ImportResponse { imported, skipped })
+        let ended_preservation = ends_preservation && imported > 0;
+        Ok(v1::ImportResponse { imported, skipped, ended_preservation })
     }
 }

@@ -9,19 +9,23 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ImportRequest(_message.Message):
-    __slots__ = ("events", "preserve", "allow_plain")
+    __slots__ = ("events", "preserve", "allow_plain", "whole_streams")
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     PRESERVE_FIELD_NUMBER: _ClassVar[int]
     ALLOW_PLAIN_FIELD_NUMBER: _ClassVar[int]
+    WHOLE_STREAMS_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[_event_pb2.Event]
     preserve: bool
     allow_plain: bool
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., preserve: bool = ..., allow_plain: bool = ...) -> None: ...
+    whole_streams: bool
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., preserve: bool = ..., allow_plain: bool = ..., whole_streams: bool = ...) -> None: ...
 
 class ImportResponse(_message.Message):
-    __slots__ = ("imported", "skipped")
+    __slots__ = ("imported", "skipped", "ended_preservation")
     IMPORTED_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    ENDED_PRESERVATION_FIELD_NUMBER: _ClassVar[int]
     imported: int
     skipped: int
-    def __init__(self, imported: _Optional[int] = ..., skipped: _Optional[int] = ...) -> None: ...
+    ended_preservation: bool
+    def __init__(self, imported: _Optional[int] = ..., skipped: _Optional[int] = ..., ended_preservation: bool = ...) -> None: ...

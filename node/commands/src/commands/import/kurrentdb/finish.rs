@@ -4,13 +4,12 @@ use std::collections::BTreeSet;
 
 use futures::TryStreamExt as _;
 use reckon_api::{Client, v1};
+use reckon_import::{PLACEHOLDER_TYPE, fill_gap};
 use reckon_kurrentdb_api::{METADATA_TYPE, TOMBSTONE_TYPE};
 
 use super::Copy;
 use super::database::{Database, Found};
 use super::event::metadata_field;
-use super::unstorable::PLACEHOLDER_TYPE;
-use crate::commands::import::gaps::fill_gap;
 use crate::failure::Failure;
 use crate::output::progress::ProgressLine;
 use crate::output::words::count;
@@ -66,17 +65,17 @@ impl Copy<'_> {
             if keep_last_revision(self.client, database, &stream_id).await? {
                 deleted.insert(stream_id);
             }
-            progress.show(|| self.report.text());
+            progress.show(|| self.text());
         }
         for stream_id in deleted {
             let stored = stream(self.client, &stream_id).await?;
             if stored.exists {
-                self.report.deleted_streams +=
+                self.deleted_streams +=
                     u64::from(repeat_deletion(self.client, database, stored).await?);
             } else if stored.last_version < 0 {
                 unknown.push(stream_id);
             }
-            progress.show(|| self.report.text());
+            progress.show(|| self.text());
         }
         let Some(example) = unknown.first() else { return Ok(()) };
         self.output.notice(&format!(
@@ -108,7 +107,7 @@ async fn keep_last_revision(
         epoch_us: client.read_all(latest).await?.try_next().await?.map_or(1, |it| it.epoch_us),
         ..v1::Event::default()
     };
-    fill_gap(client, stored.map_or(last, |it| it + 1), &next, "database").await?;
+    fill_gap(client, stored.map_or(last, |it| it + 1), &next).await?;
     Ok(true)
 }
 

@@ -4,10 +4,11 @@ use std::collections::HashSet;
 
 use futures::TryStreamExt as _;
 use reckon_api::{Client, v1};
+use reckon_import::ids::replaced_id;
 use reckon_kurrentdb_api as api;
 
 use super::database::{Database, Found};
-use super::event::{id_of, replaced_id};
+use super::event::id_of;
 use crate::failure::Failure;
 
 /// An event that the database and the store both have.

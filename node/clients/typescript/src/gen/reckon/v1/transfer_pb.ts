@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/transfer.proto.
  */
 export const file_reckon_v1_transfer: GenFile = /*@__PURE__*/
-  fileDesc("ChhyZWNrb24vdjEvdHJhbnNmZXIucHJvdG8SCXJlY2tvbi52MSJYCg1JbXBvcnRSZXF1ZXN0EiAKBmV2ZW50cxgBIAMoCzIQLnJlY2tvbi52MS5FdmVudBIQCghwcmVzZXJ2ZRgCIAEoCBITCgthbGxvd19wbGFpbhgDIAEoCCIzCg5JbXBvcnRSZXNwb25zZRIQCghpbXBvcnRlZBgBIAEoBBIPCgdza2lwcGVkGAIgASgEMmAKCFRyYW5zZmVyElQKBkltcG9ydBIYLnJlY2tvbi52MS5JbXBvcnRSZXF1ZXN0GhkucmVja29uLnYxLkltcG9ydFJlc3BvbnNlIhWyhRwNc3RyZWFtL2FwcGVuZLiFHAFCPwoNZGV2LnJlY2tvbi52MUINVHJhbnNmZXJQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z", [file_reckon_v1_event, file_reckon_v1_rights]);
+  fileDesc("ChhyZWNrb24vdjEvdHJhbnNmZXIucHJvdG8SCXJlY2tvbi52MSJvCg1JbXBvcnRSZXF1ZXN0EiAKBmV2ZW50cxgBIAMoCzIQLnJlY2tvbi52MS5FdmVudBIQCghwcmVzZXJ2ZRgCIAEoCBITCgthbGxvd19wbGFpbhgDIAEoCBIVCg13aG9sZV9zdHJlYW1zGAQgASgIIk8KDkltcG9ydFJlc3BvbnNlEhAKCGltcG9ydGVkGAEgASgEEg8KB3NraXBwZWQYAiABKAQSGgoSZW5kZWRfcHJlc2VydmF0aW9uGAMgASgIMmAKCFRyYW5zZmVyElQKBkltcG9ydBIYLnJlY2tvbi52MS5JbXBvcnRSZXF1ZXN0GhkucmVja29uLnYxLkltcG9ydFJlc3BvbnNlIhWyhRwNc3RyZWFtL2FwcGVuZLiFHAFCPwoNZGV2LnJlY2tvbi52MUINVHJhbnNmZXJQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z", [file_reckon_v1_event, file_reckon_v1_rights]);
 
 /**
  * @generated from message reckon.v1.ImportRequest
@@ -42,6 +42,14 @@ export type ImportRequest = Message<"reckon.v1.ImportRequest"> & {
    * @generated from field: bool allow_plain = 3;
    */
   allowPlain: boolean;
+
+  /**
+   * Needs `preserve` and feature level 9. Refuses a stream that begins above version 0. An event with the `version`
+   * 2⁶⁴ − 1 gets the next version of its stream.
+   *
+   * @generated from field: bool whole_streams = 4;
+   */
+  wholeStreams: boolean;
 };
 
 /**
@@ -68,6 +76,13 @@ export type ImportResponse = Message<"reckon.v1.ImportResponse"> & {
    * @generated from field: uint64 skipped = 2;
    */
   skipped: bigint;
+
+  /**
+   * The store had only events with preserved times. After this request without `preserve`, it accepts no more of them.
+   *
+   * @generated from field: bool ended_preservation = 3;
+   */
+  endedPreservation: boolean;
 };
 
 /**

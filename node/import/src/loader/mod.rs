@@ -1,0 +1,187 @@
+//! Stores rows in their order, each exactly once. The first row that the store refuses ends an import, unless the rules
+//! permit a change that makes it storable. All rows before it are stored.
+
+mod error;
+mod gaps;
+mod mend;
+mod report;
+
+use reckon_api::client::Error;
+use reckon_api::{Client, canonical_id, v1};
+
+pub use self::error::{ImportError, Stop};
+pub use self::gaps::{GAP_TYPE, fill_gap, gap_start};
+pub use self::mend::PLACEHOLDER_TYPE;
+pub use self::report::Report;
+use crate::findings::Finding;
+use crate::limits::{REQUEST_BYTES, REQUEST_EVENTS_MAX};
+use crate::row::{Row, RowTime};
+use crate::timeline::{Timeline, now};
+
+/// What an import keeps, and what it may change.
+#[derive(Debug, Clone, Copy, Default)]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag of the command line")]
+pub struct Rules {
+    pub versions: Versions,
+    /// Versions that the source lacks are stored as removed or erased events.
+    pub fill_gaps: bool,
+    pub replace_reused_ids: bool,
+    pub skip_unstorable: bool,
+    /// Events that were encrypted may be stored plain.
+    pub allow_plain: bool,
+}
+
+/// How an import treats versions and times.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Versions {
+    /// The store assigns both. The old time becomes `occurred_at_us`.
+    #[default]
+    Assigned,
+    /// Both are kept. A stream that begins above version 0 counts as truncated.
+    Preserved,
+    /// Both are kept, and each stream must begin at version 0.
+    Whole,
+}
+
+/// What a change of a refused row has achieved.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mended {
+    /// The row is sent again.
+    Retry,
+    /// The store already reflects the row.
+    AlreadyStored,
+    /// The row is dealt with, and counted.
+    Done,
+}
+
+/// One run of an import.
+#[derive(Debug)]
+pub struct Loader<'a> {
+    client: &'a Client,
+    rules: Rules,
+    timeline: Timeline,
+    /// Tells the user about a single event or stream.
+    notify: fn(&str),
+    pub report: Report,
+}
+
+impl<'a> Loader<'a> {
+    pub fn new(client: &'a Client, rules: Rules, notify: fn(&str)) -> Self {
+        Self { client, rules, timeline: Timeline::new(), notify, report: Report::default() }
+    }
+
+    /// Sets the first time that the source has, for rows before it that have none.
+    pub fn begin_at(&mut self, time_us: i64) {
+        self.timeline.begin_at(time_us);
+    }
+
+    /// Continues after the stored event with this time.
+    pub fn continue_after(&mut self, epoch_us: u64) {
+        self.timeline.continue_after(epoch_us);
+    }
+
+    pub async fn store(&mut self, rows: &mut [Row]) -> Result<(), ImportError> {
+        self.store_with(rows, async |_| Ok(None)).await
+    }
+
+    /// Like [`Self::store`], but the source first gets each row that the store refuses.
+    pub async fn store_with(
+        &mut self,
+        mut rows: &mut [Row],
+        mut mend_in_source: impl AsyncFnMut((&mut Row, &Error)) -> Result<Option<Mended>, Error>,
+    ) -> Result<(), ImportError> {
+        let mut count_max = REQUEST_EVENTS_MAX;
+        while !rows.is_empty() {
+            let count = self.count_fitting(rows, count_max)?;
+            let done = match self.send(&rows[..count], self.rules.versions).await {
+                Ok(()) => {
+                    count_max = REQUEST_EVENTS_MAX.min(2 * count_max);
+                    count
+                }
+                Err(error) if error.retryable() => return Err(ImportError::of(&rows[0], error)),
+                // Smaller requests find the row, also if the refusal does not name it.
+                Err(error) if count > 1 => {
+                    count_max = find_refused(&error, &rows[..count]).unwrap_or(count / 2).max(1);
+                    0
+                }
+                Err(error) => {
+                    let row = &mut rows[0];
+                    let mended = match mend_in_source((row, &error)).await {
+                        Ok(Some(mended)) => Ok(mended),
+                        Ok(None) => Box::pin(self.mend(row, error)).await,
+                        Err(error) => Err(error.into()),
+                    };
+                    let mended = mended.map_err(|stop| ImportError::of(row, stop))?;
+                    self.report.skipped += u64::from(mended == Mended::AlreadyStored);
+                    usize::from(mended != Mended::Retry)
+                }
+            };
+            rows = &mut rows[done..];
+        }
+        Ok(())
+    }
+
+    /// The number of rows for the next request. It ends before a row from the future that must not be changed.
+    fn count_fitting(&self, rows: &[Row], count_max: usize) -> Result<usize, ImportError> {
+        let checks_time = self.rules.versions != Versions::Assigned && !self.rules.skip_unstorable;
+        let now = now();
+        let mut bytes = 0;
+        for (index, row) in rows.iter().take(count_max).enumerate() {
+            bytes += row.payload_bytes();
+            let is_future = checks_time && Timeline::is_future(row.time, now);
+            if is_future && index == 0 {
+                return Err(ImportError::of(row, Stop::FutureTime));
+            }
+            if is_future || (bytes > REQUEST_BYTES && index > 0) {
+                return Ok(index);
+            }
+        }
+        Ok(rows.len().min(count_max))
+    }
+
+    /// Sends one request, and counts its rows if the store accepts it.
+    async fn send(&mut self, rows: &[Row], versions: Versions) -> Result<(), Error> {
+        let mut timeline = self.timeline;
+        let now = now();
+        let mut findings: Vec<(Finding, usize)> = Vec::new();
+        let mut events = Vec::with_capacity(rows.len());
+        for (index, row) in rows.iter().enumerate() {
+            let mut event = row.event.clone();
+            if versions != Versions::Assigned {
+                findings.extend(timeline.date(&mut event, row.time, now).map(|it| (it, index)));
+            } else if let RowTime::At(time_us) = row.time {
+                event.epoch_us = 0;
+                event.occurred_at_us = event.occurred_at_us.or((time_us != 0).then_some(time_us));
+            }
+            findings.extend(row.findings.iter().map(|finding| (*finding, index)));
+            events.push(event);
+        }
+        let has_all_versions = || rows.iter().all(|row| row.version().is_some());
+        let request = v1::ImportRequest {
+            events,
+            preserve: versions != Versions::Assigned,
+            allow_plain: self.rules.allow_plain,
+            whole_streams: versions == Versions::Whole
+                || (versions == Versions::Preserved && !has_all_versions()),
+        };
+        let (answer, was_repeated) = self.client.import_noting_retries(request).await?;
+        self.timeline = timeline;
+        for (finding, index) in findings {
+            self.report.findings.add(finding, rows[index].place);
+        }
+        self.report.count(&answer, rows, was_repeated);
+        Ok(())
+    }
+}
+
+/// The index of the row that a refusal names, by its field or by its event id.
+fn find_refused(error: &Error, rows: &[Row]) -> Option<usize> {
+    let index = error
+        .value("field")
+        .and_then(|field| field.strip_prefix("events[")?.split_once(']')?.0.parse().ok());
+    let index = index.or_else(|| {
+        let event_id = error.value("event_id")?;
+        rows.iter().position(|row| canonical_id(&row.event.event_id) == event_id)
+    });
+    index.filter(|index| *index < rows.len())
+}
