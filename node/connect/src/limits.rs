@@ -115,3 +115,24 @@ pub const NAME_BYTES_MAX: usize = 63;
 pub const JSON_DEPTH_MAX: usize = 1_000;
 /// Most digits of a `numeric` before and after the decimal point.
 pub const NUMERIC_DIGITS_MAX: (i64, i64) = (131_072, 16_383);
+
+/// The time between the look at the end of a table and the look at its writers. In it, a writer that has drawn a position
+/// before its transaction can begin that transaction. It is also the pause between the rounds of `--follow`.
+pub const ROUND_DELAY: Duration = Duration::from_secs(1);
+/// After a round of at most this length, `--follow` has caught up.
+pub const CAUGHT_UP_ROUND_MAX: Duration = Duration::from_secs(10);
+/// The pause of `--follow` after the database or the store was unavailable.
+pub const MOVE_RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// The pause between two looks at the open transactions of writers.
+pub const WRITERS_POLL_PAUSE: Duration = Duration::from_millis(50);
+/// The wait for such a transaction after which the user is told.
+pub const WRITERS_NOTICE_AFTER: Duration = Duration::from_secs(5);
+/// An import looks for rows that were committed late among this many of the last rows, also after a restart.
+pub const RECHECKED_ROWS: u64 = 100_000;
+/// After a restart, it reads no more than this of their data.
+pub const RECHECKED_BYTES: usize = 256 << 20;
+/// The most ranges of positions without a row that it reads again.
+pub const HOLES_MAX: usize = 20_000;
+/// The time between two lines of progress.
+pub const PROGRESS_INTERVAL_ON_TERMINAL: Duration = Duration::from_secs(2);
+pub const PROGRESS_INTERVAL_IN_LOG: Duration = Duration::from_secs(10);

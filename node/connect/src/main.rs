@@ -1,8 +1,9 @@
-//! `reckon-connect`: keeps the events of a subscription in another system.
+//! `reckon-connect`: keeps the events of a subscription in another system, and imports those of such a system.
 //!
 //! It is a program of its own, so that node and command line do not depend on the clients of these systems.
 
 mod backlog;
+mod import;
 mod inbox;
 mod limits;
 mod notices;
@@ -24,8 +25,12 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     reckon_nss::use_built_in_services();
-    let Options { command: Command::Postgres(sink), store, process } = Options::parse();
+    let Options { command, store, process } = Options::parse();
     reckon_program::logging::init(process.log_json, process.log_level);
+    let sink = match command {
+        Command::Postgres(sink) => sink,
+        Command::Import(options) => return import::run(&options, &store).await,
+    };
     match Box::pin(postgres::run(&sink, &store, &process)).await {
         Ok(()) => ExitCode::SUCCESS,
         #[allow(clippy::print_stderr, reason = "the operator reads this line")]

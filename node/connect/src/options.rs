@@ -9,10 +9,11 @@ use reckon_program::credentials::CredentialArgs;
 use reckon_program::endpoint::with_port;
 use tracing::Level;
 
+use crate::import::ImportOptions;
 use crate::limits::{NAME_BYTES_MAX, SLOW_AFTER};
 use crate::problem::{Cause, Problem};
 
-/// Keeps the events of a subscription in another system.
+/// Keeps the events of a subscription in another system, and imports those of such a system.
 #[derive(Debug, clap::Parser)]
 #[command(name = "reckon-connect", version)]
 pub struct Options {
@@ -27,6 +28,7 @@ pub struct Options {
 #[derive(Debug, clap::Subcommand)]
 pub enum Command {
     Postgres(PostgresOptions),
+    Import(ImportOptions),
 }
 
 /// Keep the table `events` in PostgreSQL equal to the events of a subscription.

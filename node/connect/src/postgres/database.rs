@@ -8,6 +8,7 @@ use std::time::Duration;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use tokio::time::{sleep, timeout};
+use tokio_postgres::config::TargetSessionAttrs;
 use tokio_postgres::types::Type;
 use tokio_postgres::{Client, Row};
 use tokio_util::task::AbortOnDropHandle;
@@ -28,15 +29,29 @@ pub struct Database {
     _connection: AbortOnDropHandle<Result<(), tokio_postgres::Error>>,
 }
 
+/// What a connection is for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Access<'a> {
+    /// It accepts a standby, a role that may only read, and any encoding.
+    Read,
+    Write {
+        schema: &'a str,
+    },
+}
+
 impl Database {
-    /// Connects to the first host that accepts writes. A failure names the cause for each host.
+    /// Connects to the first host that accepts writes.
     pub async fn connect(options: &PostgresOptions) -> Result<Self, Problem> {
+        Self::open(Target::load(options)?, Access::Write { schema: &options.schema }).await
+    }
+
+    /// Connects to the first host that permits the access. A failure names the cause for each host.
+    pub async fn open(targets: Vec<Target>, access: Access<'_>) -> Result<Self, Problem> {
         let attempt = async |(target, index): (Target, u32)| {
             sleep(NEXT_HOST_DELAY * index).await;
-            (index, Self::connect_to(target, options).await)
+            (index, Self::connect_to(target, access).await)
         };
-        let mut attempts: FuturesUnordered<_> =
-            Target::load(options)?.into_iter().zip(0..).map(attempt).collect();
+        let mut attempts: FuturesUnordered<_> = targets.into_iter().zip(0..).map(attempt).collect();
         let mut problems = BTreeMap::new();
         while let Some((index, connected)) = attempts.next().await {
             match connected {
@@ -51,7 +66,10 @@ impl Database {
         Err(problems[0].cause.with(messages.join("; ")))
     }
 
-    async fn connect_to(mut target: Target, options: &PostgresOptions) -> Result<Self, Problem> {
+    async fn connect_to(mut target: Target, access: Access<'_>) -> Result<Self, Problem> {
+        if access == Access::Read {
+            target.config.target_session_attrs(TargetSessionAttrs::Any);
+        }
         let id = uuid::Uuid::new_v4().as_fields().0 & i32::MAX.cast_unsigned();
         let name =
             name_session(target.config.get_application_name().unwrap_or("reckon-connect"), id);
@@ -63,11 +81,14 @@ impl Database {
             let hint = hint_for(&message, &target).map(|it| format!("; {it}")).unwrap_or_default();
             cause.with(format!("cannot connect to PostgreSQL at {}: {message}{hint}", target.host))
         })?;
-        if let Some(encoding) = connection.parameter("server_encoding").filter(|it| *it != "UTF8") {
-            return Err(Cause::InvalidSetting
-                .with(format!("the database has the encoding {encoding}, must have UTF8")));
-        }
-        let schema = format!("\"{}\"", options.schema);
+        let schema = match (access, connection.parameter("server_encoding")) {
+            (Access::Read, _) => String::new(),
+            (Access::Write { schema }, None | Some("UTF8")) => format!("\"{schema}\""),
+            (Access::Write { .. }, Some(encoding)) => {
+                return Err(Cause::InvalidSetting
+                    .with(format!("the database has the encoding {encoding}, must have UTF8")));
+            }
+        };
         Ok(Self {
             client,
             schema,

@@ -35,12 +35,12 @@ use reckon_program::probe::Probe;
 use reckon_program::process::termination_signal;
 use tokio::sync::Notify;
 
-use self::database::Database;
+pub use self::database::{Access, Database};
 use self::eraser::Eraser;
 use self::prefetch::Prefetcher;
 use self::rebuild::Rebuilder;
 use self::setup::SetupSource;
-use self::url::Target;
+pub use self::url::Target;
 use self::watchdog::Observations;
 use self::writer::{Until, Writer};
 use crate::limits::{REPORT_INTERVAL, UNSEEN_TIME_FIRST};

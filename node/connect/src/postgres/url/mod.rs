@@ -44,18 +44,27 @@ pub struct Target {
 impl Target {
     /// One for each host. `tokio-postgres` would wait for ever for a host that accepts a connection and is silent.
     pub fn load(options: &PostgresOptions) -> Result<Vec<Self>, Problem> {
-        let url = match &options.url_file {
-            Some(file) => Some(read_text(file)?),
+        let url = Self::configured_url(options.url_file.as_deref())?;
+        Self::of_url(url.as_deref(), options.postgres_ca_file.as_deref())
+    }
+
+    /// The URL in a file, or else in the environment.
+    pub fn configured_url(file: Option<&Path>) -> Result<Option<String>, Problem> {
+        match file {
+            Some(file) => read_text(file).map(Some),
             None => std::env::var_os(URL_VARIABLE)
                 .map(|url| url.into_string().map_err(|_| invalid("must be UTF-8")))
-                .transpose()?,
-        };
+                .transpose(),
+        }
+    }
+
+    /// Like [`Self::load`]. Without a URL, the `PG*` variables name the database.
+    pub fn of_url(url: Option<&str>, ca_file: Option<&Path>) -> Result<Vec<Self>, Problem> {
         let environment = |name: &str| match name {
             "HOME" => std::env::home_dir().map(Into::into),
             _ => std::env::var_os(name),
         };
-        let ca_file = options.postgres_ca_file.as_deref();
-        Self::resolve(url.as_deref().map(text::trimmed), &environment, ca_file)
+        Self::resolve(url.map(text::trimmed), &environment, ca_file)
     }
 
     fn resolve(

@@ -1,0 +1,129 @@
+//! Copies a table in rounds. A round reads the rows up to a position below which no transaction can still commit.
+
+use std::time::Instant;
+
+use futures::StreamExt as _;
+use reckon_api::Client;
+use reckon_import::limits::{REQUEST_BYTES, REQUEST_EVENTS_MAX};
+use reckon_import::{Finding, Loader, Place, Row};
+
+use super::cursor::Cursor;
+use super::error::MoveError;
+use super::options::ImportOptions;
+use super::output::{ProgressLine, print_notice};
+use super::resume::Tail;
+use super::table::{Records, Table};
+use crate::limits::ROUND_DELAY;
+
+#[derive(Debug)]
+pub struct Copier<'a> {
+    client: &'a Client,
+    pub loader: Loader<'a>,
+    from_position: Option<i64>,
+    /// `None`: the store must be asked where the import continues.
+    state: Option<(Cursor, Tail)>,
+    progress: ProgressLine,
+    started: Instant,
+}
+
+/// The rows for one request.
+#[derive(Debug, Default)]
+struct Batch {
+    rows: Vec<Row>,
+    /// Also those of the rows that the store has already.
+    positions: Vec<i64>,
+    /// It comes after the rows, which are still stored.
+    failure: Option<MoveError>,
+}
+
+impl<'a> Copier<'a> {
+    pub fn new(client: &'a Client, options: &ImportOptions) -> Self {
+        Self {
+            client,
+            loader: Loader::new(client, options.rules(), print_notice),
+            from_position: options.from_position,
+            state: None,
+            progress: ProgressLine::start(),
+            started: Instant::now(),
+        }
+    }
+
+    /// Copies the rows that are committed now. Returns the highest position. After an error, the next round asks the
+    /// store what it has.
+    pub async fn copy_round(&mut self, table: &Table) -> Result<Option<i64>, MoveError> {
+        let settle = tokio::time::sleep(ROUND_DELAY);
+        let last = table.last_position().await?;
+        let (mut cursor, mut tail) = match self.state.take() {
+            Some(state) => state,
+            None => self.resume(table).await?,
+        };
+        settle.await;
+        table.wait_for_writers().await?;
+        if let Some(last) = last {
+            let mut records = table.read_within(&cursor.bounds(), last).await?;
+            let mut batch = Batch::read(&mut records, &cursor, &mut tail).await;
+            while !batch.positions.is_empty() && batch.failure.is_none() {
+                let reading = Batch::read(&mut records, &cursor, &mut tail);
+                let (stored, next) = futures::join!(self.loader.store(&mut batch.rows), reading);
+                stored?;
+                self.record(&batch, &mut cursor, last);
+                batch = next;
+            }
+            self.loader.store(&mut batch.rows).await?;
+            batch.failure.map_or(Ok(()), Err)?;
+            self.from_position = None;
+        }
+        self.state = Some((cursor, Tail::default()));
+        Ok(last)
+    }
+
+    async fn resume(&mut self, table: &Table) -> Result<(Cursor, Tail), MoveError> {
+        let tail = Tail::read(self.client, table).await?;
+        if let Some((position, epoch_us)) = tail.last {
+            print_notice(&format!("continuing after position {position}"));
+            self.loader.continue_after(epoch_us);
+        } else if let Some(time_us) = table.first_time().await? {
+            self.loader.begin_at(time_us);
+        }
+        let start = tail.start.unwrap_or(i64::MIN).min(self.from_position.unwrap_or(i64::MAX));
+        Ok((Cursor::starting_at(start), tail))
+    }
+
+    fn record(&mut self, batch: &Batch, cursor: &mut Cursor, last: i64) {
+        batch.positions.iter().for_each(|position| cursor.record(*position));
+        let report = &self.loader.report;
+        self.progress.show(|| {
+            let position = batch.positions.last().copied().unwrap_or(last);
+            let rate = report.imported / self.started.elapsed().as_secs().max(1);
+            format!(
+                "position {position} of {last}, {} imported, {rate} per second",
+                report.imported
+            )
+        });
+    }
+}
+
+impl Batch {
+    async fn read(records: &mut Records<'_>, cursor: &Cursor, tail: &mut Tail) -> Self {
+        let mut batch = Self::default();
+        let mut bytes = 0;
+        while batch.positions.len() < REQUEST_EVENTS_MAX && bytes < REQUEST_BYTES * 9 / 10 {
+            let Some(record) = records.next().await else { break };
+            let mut row = match record.and_then(|record| Ok(record?)) {
+                Ok(row) => row,
+                Err(failure) => return Self { failure: Some(failure), ..batch },
+            };
+            let Place::Position(position) = row.place else { unreachable!("a row of a table") };
+            batch.positions.push(position);
+            if tail.take(&row) {
+                continue;
+            }
+            if cursor.has_passed(position) || tail.has_passed(position) {
+                row.findings.push(Finding::LateCommit);
+            }
+            bytes += row.payload_bytes();
+            batch.rows.push(row);
+        }
+        batch
+    }
+}

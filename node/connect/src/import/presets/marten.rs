@@ -1,0 +1,87 @@
+//! The table `mt_events` of Marten. Most of its columns depend on the settings and the version of Marten.
+
+use super::super::columns::escape;
+use super::super::error::MoveError;
+use super::super::session::Session;
+use super::Selection;
+use super::catalogue::{FoundTable, Layout, list_tables};
+
+pub const LAYOUT: Layout = Layout {
+    name: "mt_events",
+    columns: &["seq_id", "id", "stream_id", "version", "data", "type", "timestamp"],
+};
+
+const TAG_TABLE_PREFIX: &str = "mt_event_tag_";
+
+/// Marten writes these rows for the sequence numbers of failed transactions.
+const IS_TOMBSTONE: &str = "(e.type = 'tombstone' AND e.data = '{}')";
+
+pub async fn select(session: &Session, table: &FoundTable) -> Result<Selection, MoveError> {
+    let optional = |column, value: &str, otherwise: &str| {
+        if table.has(column) { value.to_owned() } else { otherwise.to_owned() }
+    };
+    let stream = optional(
+        "tenant_id",
+        "coalesce(nullif(e.tenant_id, '*DEFAULT*') || ':', '') || e.stream_id::text",
+        "e.stream_id",
+    );
+    let data = optional("bdata", "coalesce(e.bdata, convert_to(e.data::text, 'UTF8'))", "e.data");
+    let headers = optional(
+        "headers",
+        "CASE WHEN jsonb_typeof(e.headers) = 'object' THEN e.headers ELSE '{}' END",
+        "'{}'::jsonb",
+    );
+    let class = optional(
+        "mt_dotnet_type",
+        "jsonb_strip_nulls(jsonb_build_object('mt_dotnet_type', e.mt_dotnet_type))",
+        "'{}'::jsonb",
+    );
+    let correlation = optional("correlation_id", "e.correlation_id", "NULL::text");
+    let cause = optional("causation_id", "e.causation_id", "NULL::text");
+    let actor = optional("user_name", "e.user_name", "NULL::text");
+    let mut tags = optional(
+        "tags",
+        "ARRAY(SELECT key || ':' || value FROM jsonb_each_text(to_jsonb(e.tags)))",
+        "'{}'::text[]",
+    );
+    let mut joins = String::new();
+    let tag_tables = list_tables(session, None, &["mt\\_event\\_tag\\_%"]).await?;
+    for (number, tag_table) in tag_tables.iter().filter(|it| it.schema == table.schema).enumerate()
+    {
+        let name = escape(tag_table.name.trim_start_matches(TAG_TABLE_PREFIX));
+        // These tables have no index that begins with `seq_id`, so a subquery for each row would read all of them.
+        joins = format!(
+            "{joins} LEFT JOIN (SELECT seq_id, array_agg(E'{name}:' || value::text) AS tags FROM {} GROUP BY seq_id) \
+             t{number} USING (seq_id)",
+            tag_table.path
+        );
+        tags = format!("{tags} || t{number}.tags");
+    }
+    let path = &table.path;
+    let query = format!(
+        "SELECT e.seq_id AS position, {stream} AS stream, e.version, e.type, e.id, e.timestamp AS time,
+            {data} AS data, nullif({headers} || {class}, '{{}}') AS metadata, {tags} AS tags,
+            {correlation} AS correlation_id, {cause} AS causation_id, {actor} AS actor_id
+        FROM {path} e{joins} WHERE NOT {IS_TOMBSTONE}"
+    );
+    let kinds = [
+        (IS_TOMBSTONE.to_owned(), "tombstones of failed transactions, which are not copied"),
+        (
+            optional("is_archived", "e.is_archived", "false"),
+            "archived events, which become ordinary ones",
+        ),
+        (
+            optional("is_skipped", "e.is_skipped", "false"),
+            "events that projections skip, which become ordinary ones",
+        ),
+    ];
+    let counts = kinds.iter().map(|(is, _)| format!("count(*) FILTER (WHERE {is})"));
+    let texts = kinds.iter().map(|(_, text)| format!("'{text}'"));
+    let remark = format!(
+        "SELECT 'the table has ' || kind || ': ' || events \
+         FROM unnest((SELECT ARRAY[{}] FROM {path} e), ARRAY[{}]) AS found (events, kind) WHERE events > 0",
+        counts.collect::<Vec<_>>().join(", "),
+        texts.collect::<Vec<_>>().join(", ")
+    );
+    Ok(Selection { query, first_version: Some(1), remarks: vec![remark], ..Selection::default() })
+}
