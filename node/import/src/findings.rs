@@ -19,6 +19,7 @@ pub enum Finding {
     ReusedId,
     DecodedData,
     JsonInString,
+    HexInString,
     DataNotJson,
     LateCommit,
     LateBeginning,
@@ -52,6 +53,9 @@ impl Finding {
             Self::DecodedData => "data or metadata is encoded as text, and is stored decoded",
             Self::JsonInString => {
                 "data or metadata is a JSON string that contains JSON, and is stored as that string"
+            }
+            Self::HexInString => {
+                "data or metadata is a JSON string with the hexadecimal form of bytea, and is stored as that string"
             }
             Self::DataNotJson => "data or metadata is no JSON, and is stored as text or bytes",
             Self::LateCommit => {

@@ -207,6 +207,7 @@ impl Surveyed {
             | Finding::MissingId
             | Finding::DecodedData
             | Finding::JsonInString
+            | Finding::HexInString
             | Finding::DataNotJson
             | Finding::LateCommit => false,
         }
