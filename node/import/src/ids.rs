@@ -1,7 +1,7 @@
 //! The ids of imported events. Each run derives the same ids, so a repeated import stores nothing twice.
 
 use reckon_api::{event_id, foreign_event_id, v1};
-use serde::de::IgnoredAny;
+use serde_json::value::RawValue;
 
 use crate::findings::Finding;
 use crate::row::Row;
@@ -78,8 +78,7 @@ fn with_original_id(metadata: &[u8], id: &str) -> Option<Vec<u8>> {
         b"" => b"{}",
         text => text,
     };
-    let fields: std::collections::HashMap<String, IgnoredAny> =
-        serde_json::from_slice(text).ok()?;
+    let fields: std::collections::HashMap<String, &RawValue> = serde_json::from_slice(text).ok()?;
     if fields.contains_key(ORIGINAL_KEY) {
         return None;
     }

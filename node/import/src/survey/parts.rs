@@ -22,7 +22,7 @@ pub(super) struct Entry {
 /// Entries with the same key are in the same part, in the order in which they were added.
 #[derive(Debug)]
 pub(super) struct Parts {
-    parts: Vec<Part>,
+    by_key: Vec<Part>,
     /// Created for the first full chunk.
     file: Option<File>,
     file_bytes: u64,
@@ -37,11 +37,11 @@ struct Part {
 
 impl Parts {
     pub fn new() -> Self {
-        Self { parts: vec![Part::default(); SURVEY_PARTS], file: None, file_bytes: 0 }
+        Self { by_key: vec![Part::default(); SURVEY_PARTS], file: None, file_bytes: 0 }
     }
 
     pub fn add(&mut self, entry: Entry) -> io::Result<()> {
-        let part = &mut self.parts[entry.key as usize % SURVEY_PARTS];
+        let part = &mut self.by_key[entry.key as usize % SURVEY_PARTS];
         part.rest.put_u64_le(entry.key);
         part.rest.put_u64_le(entry.value);
         part.rest.put_i64_le(entry.place);
@@ -61,7 +61,7 @@ impl Parts {
 
     /// Passes the entries of each part to `visit`, which reads them to their end.
     pub fn drain(self, mut visit: impl FnMut(&mut dyn Iterator<Item = Entry>)) -> io::Result<()> {
-        for Part { chunks, rest } in self.parts {
+        for Part { chunks, rest } in self.by_key {
             let mut failure = None;
             let read = |offset| {
                 let mut chunk = vec![0; CHUNK_BYTES];
