@@ -44,7 +44,7 @@ pub struct Line {
     schema_version: Option<u32>,
     #[serde(default)]
     occurred_at_us: Option<i64>,
-    /// Only `import --preserve` needs it to be a number.
+    /// An append ignores it, so it may have any value.
     #[serde(default)]
     version: serde_json::Value,
     #[serde(default)]
@@ -84,9 +84,9 @@ impl Line {
         let event = v1::NewEvent {
             event_id: line.event_id,
             event_type: line.event_type,
-            data: bytes("data", line.data, line.data_base64)?,
+            data: bytes("data", line.data.as_deref(), line.data_base64.as_deref())?,
             data_content_type: line.data_content_type.unwrap_or_default(),
-            metadata: bytes("metadata", line.metadata, line.metadata_base64)?,
+            metadata: bytes("metadata", line.metadata.as_deref(), line.metadata_base64.as_deref())?,
             metadata_content_type: line.metadata_content_type.unwrap_or_default(),
             tags: line.tags.unwrap_or_default(),
             causation_id: line.causation_id,
@@ -99,39 +99,48 @@ impl Line {
         Ok(Read { stream: line.stream, event, dated_by_store })
     }
 
-    /// Parses one line for `import`. With `preserve`, the line must have a version and a time.
-    pub fn parse_recorded(line: &str, preserve: bool) -> Result<v1::Event, String> {
-        let line: Self = serde_json::from_str(line).map_err(|error| error.to_string())?;
-        line.check_time()?;
-        let version = line.version.as_u64();
-        let epoch_us = line
-            .epoch_us
-            .map(u64::try_from)
-            .transpose()
+    /// Parses a line that a store has printed. `None`: the line is of another origin, or invalid.
+    pub fn parse_export(line: &str) -> Option<Self> {
+        let line: Self = serde_json::from_str(line).ok()?;
+        let is_export = line.position.is_some()
+            && line.epoch_us.is_some()
+            && line.data_content_type.is_some()
+            && line.event_id.as_deref().is_some_and(|id| uuid::Uuid::try_parse(id).is_ok())
+            && line.version.is_u64();
+        is_export.then_some(line)
+    }
+
+    /// Whether a line begins as `export` prints it, and has the keys of an export. Is much faster than parsing it.
+    pub fn has_keys_of_export(line: &str) -> bool {
+        line.starts_with(r#"{"event_id":"#)
+            && [r#""position":"#, r#""epoch_us":"#, r#""data_content_type":"#]
+                .iter()
+                .all(|key| line.contains(key))
+    }
+
+    /// Converts a line of an export for `import`.
+    pub fn into_recorded(self) -> Result<v1::Event, String> {
+        let epoch_us = u64::try_from(self.epoch_us.unwrap_or_default())
             .map_err(|_negative| "`epoch_us` must not be negative")?;
-        if preserve && (version.is_none() || epoch_us.is_none()) {
-            return Err("--preserve needs `version` and `epoch_us` as whole numbers".to_owned());
-        }
-        let without_id = "missing field `event_id`; `reckon append --file` generates ids";
         Ok(v1::Event {
-            event_id: line.event_id.ok_or(without_id)?,
-            stream_id: line.stream,
-            version: version.unwrap_or_default(),
+            event_id: self.event_id.unwrap_or_default(),
+            stream_id: self.stream,
+            version: self.version.as_u64().unwrap_or_default(),
             position: 0,
-            event_type: line.event_type,
-            data: bytes("data", line.data, line.data_base64)?,
-            data_content_type: line.data_content_type.unwrap_or_default(),
-            metadata: bytes("metadata", line.metadata, line.metadata_base64)?,
-            metadata_content_type: line.metadata_content_type.unwrap_or_default(),
-            tags: line.tags.unwrap_or_default(),
-            causation_id: line.causation_id,
-            correlation_id: line.correlation_id,
-            actor_id: line.actor_id,
-            schema_version: line.schema_version.unwrap_or_default(),
-            occurred_at_us: line.occurred_at_us,
-            epoch_us: epoch_us.unwrap_or_default(),
-            erased: line.erased.unwrap_or_default(),
-            encryption_key: line.encryption_key.unwrap_or_default(),
+            event_type: self.event_type,
+            data: bytes("data", self.data.as_deref(), self.data_base64.as_deref())?,
+            data_content_type: self.data_content_type.unwrap_or_default(),
+            metadata: bytes("metadata", self.metadata.as_deref(), self.metadata_base64.as_deref())?,
+            metadata_content_type: self.metadata_content_type.unwrap_or_default(),
+            tags: self.tags.unwrap_or_default(),
+            causation_id: self.causation_id,
+            correlation_id: self.correlation_id,
+            actor_id: self.actor_id,
+            schema_version: self.schema_version.unwrap_or_default(),
+            occurred_at_us: self.occurred_at_us,
+            epoch_us,
+            erased: self.erased.unwrap_or_default(),
+            encryption_key: self.encryption_key.unwrap_or_default(),
             upcast_error: String::new(),
             key_id: String::new(),
             traceparent: String::new(),
@@ -139,10 +148,8 @@ impl Line {
     }
 
     /// Whether the line says that the earlier events of its stream were removed in the exporting store.
-    pub fn is_first_readable(line: &str) -> bool {
-        line.contains("\"first_readable\"")
-            && serde_json::from_str::<Self>(line)
-                .is_ok_and(|line| line.first_readable == Some(true))
+    pub fn is_first_readable(&self) -> bool {
+        self.first_readable == Some(true)
     }
 
     /// Refuses a time in seconds or milliseconds. Printed lines are not checked, because a stored event may have any
@@ -162,31 +169,39 @@ impl Line {
 
 fn bytes<B: From<Vec<u8>>>(
     name: &str,
-    json: Option<Box<RawValue>>,
-    base64: Option<String>,
+    json: Option<&RawValue>,
+    base64: Option<&str>,
 ) -> Result<B, String> {
+    payload_bytes(name, json.map(RawValue::get), base64).map(B::from)
+}
+
+/// The bytes of the field `name`, from its JSON and its form in base64, which may have line breaks.
+pub fn payload_bytes(
+    name: &str,
+    json: Option<&str>,
+    base64: Option<&str>,
+) -> Result<Vec<u8>, String> {
+    let decode = |text: &str| {
+        STANDARD.decode(text).or_else(|_wrapped| STANDARD.decode(text.replace(['\r', '\n'], "")))
+    };
     let exact = base64
-        .map(|text| STANDARD.decode(text))
+        .map(decode)
         .transpose()
         .map_err(|error| format!("`{name}_base64` is not base64: {error}"))?;
-    let bytes = match (json, exact) {
-        (Some(json), Some(exact)) if !has_same_value(&json, &exact) => {
-            return Err(format!(
-                "`{name}` and `{name}_base64` have different values: remove one of them"
-            ));
+    match (json, exact) {
+        (Some(json), Some(exact)) if !has_same_value(json, &exact) => {
+            Err(format!("`{name}` and `{name}_base64` have different values: remove one of them"))
         }
-        (_, Some(exact)) => exact,
-        (Some(json), None) => json.get().as_bytes().to_vec(),
-        (None, None) => Vec::new(),
-    };
-    Ok(bytes.into())
+        (_, Some(exact)) => Ok(exact),
+        (json, None) => Ok(json.unwrap_or_default().into()),
+    }
 }
 
 /// Whether the JSON has the same value as the bytes. Other programs may have formatted it differently.
-fn has_same_value(json: &RawValue, bytes: &[u8]) -> bool {
+fn has_same_value(json: &str, bytes: &[u8]) -> bool {
     let value = |bytes| serde_json::from_slice::<serde_json::Value>(bytes).ok();
-    let same_text = on_one_line(bytes).is_some_and(|line| line.get() == json.get());
-    same_text || value(bytes).is_some_and(|exact| value(json.get().as_bytes()) == Some(exact))
+    let same_text = on_one_line(bytes).is_some_and(|line| line.get() == json);
+    same_text || value(bytes).is_some_and(|exact| value(json.as_bytes()) == Some(exact))
 }
 
 #[cfg(test)]

@@ -54,7 +54,7 @@ pub enum Failure {
     #[cfg(feature = "kubectl")]
     #[error("{message}")]
     Cluster { message: String, retryable: bool },
-    /// The database of an import refused a read or is unavailable.
+    /// The database of an import refused a read or is unavailable, or a dry run has found problems in its file.
     #[error("{message}")]
     Source { message: String, retryable: bool },
     /// The sink answered that it is gone permanently.
@@ -253,6 +253,8 @@ impl Failure {
                         "{hint}if the lines have an `event_id`, import them again: no event is stored twice"
                     ))
                 }
+                // The import must begin again in another store.
+                source if source.reason() == Some(Reason::StoreNotEmpty) => source.hint(),
                 source => {
                     let hint = source.hint().map(|hint| format!("{hint}; ")).unwrap_or_default();
                     Some(format!("{hint}`--from-line {line}` continues there"))
@@ -357,9 +359,6 @@ pub fn hint_for(error: &Error) -> Option<String> {
                     ),
                     None => "read the conflicting events and decide again".to_owned(),
                 });
-            }
-            Reason::InvalidArgument if error.value("next_version").is_some() => {
-                "if the missing versions were removed, `--fill-gaps` stores erased events in their place"
             }
             Reason::NotAggregatable => {
                 let event_id = error.value("event_id")?;

@@ -145,8 +145,8 @@ pub enum Command {
     Archive(Archive),
     /// Write events with all their fields as JSON lines, for `reckon import`.
     Export(Box<Export>),
-    /// Import the events of an export. Events that are already stored are skipped.
-    Import(Import),
+    /// Import the events of a file or of another store. Events that are already stored are skipped.
+    Import(Box<Import>),
     /// Encrypt streams, and show their keys.
     Key(Key),
     /// Erase a key: the data that it encrypts can never be read again.

@@ -21,6 +21,10 @@ fn printed(event: &v1::Event) -> String {
     serde_json::to_string(&Printed::from(event)).unwrap()
 }
 
+fn recorded(line: &str) -> Option<v1::Event> {
+    Line::parse_export(line)?.into_recorded().ok()
+}
+
 #[test]
 fn json_data_is_printed_on_one_line() {
     let line = printed(&event("{\"b\": 1,\n \"a\": 12345678901234567890123}", JSON));
@@ -41,7 +45,6 @@ fn null_fields_count_as_absent() {
     let long =
         short.replace('}', r#", "tags": null, "erased": null, "data": null, "version": null}"#);
     assert_eq!(Line::parse(&long).unwrap().event, Line::parse(short).unwrap().event);
-    assert_eq!(Line::parse_recorded(&long, false), Line::parse_recorded(short, false));
 }
 
 #[test]
@@ -132,16 +135,9 @@ fn append_refuses_encrypted_and_erased_events() {
     let encrypted = v1::Event { encryption_key: "k".to_owned(), ..event("1", JSON) };
     for event in [encrypted, v1::Event { erased: true, ..event("", JSON) }] {
         assert!(Line::parse(&printed(&event)).unwrap_err().contains("reckon import"));
-        let parsed = Line::parse_recorded(&printed(&event), true).unwrap();
+        let parsed = recorded(&printed(&event)).unwrap();
         assert_eq!(parsed, v1::Event { position: 0, ..event });
     }
-}
-
-#[test]
-fn import_names_the_missing_field() {
-    let line = r#"{"stream": "s", "type": "T"}"#;
-    assert!(Line::parse_recorded(line, false).unwrap_err().contains("event_id"));
-    assert!(Line::parse_recorded(line, true).unwrap_err().contains("version"));
 }
 
 #[test]
@@ -158,7 +154,7 @@ fn fuzzed_lines_are_parsed_and_exported_exactly() {
         for _ in 0..=below(2) {
             mutated[below(valid.len())] = BYTES[below(BYTES.len())];
         }
-        let parsed = Line::parse_recorded(&String::from_utf8_lossy(&mutated), true);
+        let parsed = recorded(&String::from_utf8_lossy(&mutated));
         let as_data = v1::Event {
             data: mutated.into(),
             metadata_content_type: "text/plain".to_owned(),
@@ -168,7 +164,7 @@ fn fuzzed_lines_are_parsed_and_exported_exactly() {
         for original in parsed.into_iter().chain([as_data]) {
             let line = serde_json::to_string(&Printed::complete(&original)).unwrap();
             assert!(!line.contains(['\n', '\r', '\0']), "{line}");
-            assert_eq!(Line::parse_recorded(&line, true), Ok(original));
+            assert_eq!(recorded(&line), Some(original));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Reads data from arguments, files and standard input.
 
 pub mod lines;
-mod records;
+pub mod records;
 
 use std::fs::File;
 use std::io::{self, Read as _};

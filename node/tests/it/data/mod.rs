@@ -2,6 +2,7 @@
 
 mod archives;
 mod erasure;
+mod import_files;
 mod levels;
 pub mod links;
 mod schemas;

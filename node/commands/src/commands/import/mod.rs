@@ -15,7 +15,12 @@ use crate::output::Output;
 Examples:
   reckon import events.jsonl
   reckon import events.jsonl --preserve
+  reckon import log.csv --column stream=case_id --column type=activity \\
+    --column time=timestamp --preserve --dry-run
   reckon import --from 'kurrentdb://old-store:2113?tls=false' --follow
+
+The fields of --column: stream, type, id, version, time, data, metadata, tags, correlation_id, causation_id, actor_id, \
+schema_version, occurred_at, content_type, and the others of an export.
 
 For a table in PostgreSQL, see `reckon-connect import --help`.")]
 pub struct Import {

@@ -3,9 +3,31 @@
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, RandomState};
 
-use reckon_api::v1;
+use reckon_import::Row;
 
+use super::convert::{Entry, Origin};
+use super::entries::Reading;
+use super::fault::{Fault, FaultAt, quoted};
+use super::passes::line_of;
 use crate::output::words::count;
+
+/// Whether the first entry of a file leaves open if its streams count from 1, or have lost version 0.
+pub fn may_count_from_one(first: &Entry, reading: &Reading) -> bool {
+    reading.preserves
+        && reading.options.first_version.is_none()
+        && first.origin == Origin::Foreign
+        && first.row.version() == Some(1)
+        && !first.row.follows_removal
+}
+
+pub fn refuse_first_version(first: &Row) -> FaultAt {
+    let fault = Fault::Refused {
+        message: format!("stream {} begins at version 1", quoted(&first.event.stream_id)),
+        hint: "use `--first-version 1` if the file counts versions from 1, or `--first-version 0` if version 0 was \
+               removed",
+    };
+    fault.at(line_of(first))
+}
 
 /// Finds the streams whose first line is above version 0, and versions that are missing between lines.
 #[derive(Debug, Default)]
@@ -20,7 +42,11 @@ pub struct LateStreams {
 }
 
 impl LateStreams {
-    pub fn add(&mut self, event: &v1::Event) {
+    pub fn add(&mut self, row: &Row) {
+        let event = &row.event;
+        if row.version().is_none() {
+            return;
+        }
         match self.seen.insert(self.hasher.hash_one(&event.stream_id), event.version) {
             None if event.version > 0 => {
                 self.late += 1;

@@ -1,0 +1,172 @@
+//! Stores the events of a file, in the order of its lines.
+
+use reckon_api::{Client, v1};
+use reckon_import::limits::{REQUEST_BYTES, REQUEST_EVENTS_MAX};
+use reckon_import::{ImportError, Loader, Place, Report, Row, Rules, Stop};
+
+use super::convert::Entry;
+use super::entries::Reading;
+use super::fault::{Fault, FaultAt};
+use super::passes::read_ahead;
+use super::remarks::Remarks;
+use super::versions::{may_count_from_one, refuse_first_version};
+use crate::failure::Failure;
+use crate::output::progress::ProgressLine;
+use crate::output::{Output, print_notice};
+
+pub async fn run(
+    reading: &Reading,
+    rules: Rules,
+    client: &Client,
+    output: &mut Output,
+) -> Result<(), Failure> {
+    let mut run = Run {
+        reading,
+        client,
+        loader: Loader::new(client, rules, print_notice),
+        remarks: Remarks::new(reading),
+        order: StoredOrder::default(),
+    };
+    let ended = run.store_all(output).await;
+    let Run { loader: Loader { report, .. }, mut remarks, order, .. } = run;
+    output.notices(report.notices())?;
+    if ended.is_err() && report.imported > 0 {
+        output.notices(remarks.take(&report.findings, true))?;
+    }
+    ended?;
+    output.notices(remarks.finish(&report.findings, report.imported > 0))?;
+    if order.differs {
+        output.notice("some events are stored after events that follow them in the file and were already stored")?;
+    }
+    if output.is_json() { output.json(&report) } else { output.line(&report.text()) }
+}
+
+struct Run<'a> {
+    reading: &'a Reading,
+    client: &'a Client,
+    loader: Loader<'a>,
+    remarks: Remarks<'a>,
+    order: StoredOrder,
+}
+
+impl Run<'_> {
+    async fn store_all(&mut self, output: &mut Output) -> Result<(), Failure> {
+        let mut input = read_ahead(self.reading.clone())?;
+        let mut progress = ProgressLine::start();
+        let mut rows = Vec::new();
+        let mut bytes = 0;
+        let mut is_first = true;
+        while let Some(next) = input.recv().await {
+            let mut entry = match next {
+                Ok(entry) => entry,
+                Err(fault) => {
+                    self.store(&mut rows, output).await?;
+                    return Err(self.fail(fault));
+                }
+            };
+            if std::mem::take(&mut is_first) {
+                self.check_first_version(&entry).await?;
+            }
+            self.remarks.add(&mut entry);
+            bytes += entry.row.payload_bytes();
+            rows.push(entry.row);
+            if input.is_empty() || rows.len() == REQUEST_EVENTS_MAX || bytes >= REQUEST_BYTES {
+                self.store(&mut rows, output).await?;
+                bytes = 0;
+                progress.show(|| self.loader.report.text());
+            }
+        }
+        self.store(&mut rows, output).await
+    }
+
+    /// Stores and removes the rows.
+    async fn store(&mut self, rows: &mut Vec<Row>, output: &mut Output) -> Result<(), Failure> {
+        let before = (self.loader.report.imported, self.loader.report.skipped);
+        if let Err(error) = self.loader.store(rows).await {
+            return Err(self.fail_in_store(error));
+        }
+        self.order.check(self.client, rows, before, &self.loader.report).await;
+        for row in rows.drain(..).filter(|row| row.follows_removal) {
+            output.notice(&self.describe_removal(&row.event))?;
+        }
+        Ok(())
+    }
+
+    /// Refuses version 1 unless the store has the stream. A caller that may not read it must name the first version.
+    async fn check_first_version(&self, first: &Entry) -> Result<(), Failure> {
+        if !may_count_from_one(first, self.reading) {
+            return Ok(());
+        }
+        let stream_id = first.row.event.stream_id.clone();
+        match self.client.get_stream(v1::GetStreamRequest { stream_id, consistency: None }).await {
+            Ok(stream) if stream.last_version >= 0 => Ok(()),
+            Err(error) if error.retryable() => Err(error.into()),
+            _ => Err(self.fail(refuse_first_version(&first.row))),
+        }
+    }
+
+    const fn acknowledged(&self) -> u64 {
+        self.loader.report.imported + self.loader.report.skipped
+    }
+
+    fn fail(&self, fault: FaultAt) -> Failure {
+        fault.into_failure(&self.reading.file, self.acknowledged())
+    }
+
+    fn fail_in_store(&self, ImportError { place, stop, hint, .. }: ImportError) -> Failure {
+        let Place::Line(line) = place else { unreachable!("each row of a file has a line") };
+        // No option continues at this line.
+        if let (Stop::GapTooLarge { .. }, Some(hint)) = (&stop, hint) {
+            return self.fail(Fault::Refused { message: stop.to_string(), hint }.at(line));
+        }
+        let source = Box::new(Failure::of_stop(stop, hint));
+        Failure::Import { line, acknowledged: self.acknowledged(), source }
+    }
+
+    /// An import removes nothing, because a store accepts no preserved events after a removal.
+    fn describe_removal(&self, first: &v1::Event) -> String {
+        let v1::Event { stream_id, version, event_id, .. } = first;
+        let how = if self.reading.preserves {
+            format!("run `reckon stream truncate {stream_id} --before {version}`")
+        } else {
+            format!("truncate it before event {event_id}")
+        };
+        format!(
+            "the exporting store has removed the events of stream `{stream_id}` below version {version}; to remove \
+             them here too, {how} after the last import"
+        )
+    }
+}
+
+/// Finds out whether new events are stored after events that follow them in the file.
+#[derive(Debug, Default)]
+struct StoredOrder {
+    /// The first event id of the first request that has stored events.
+    first_imported: Option<String>,
+    differs: bool,
+}
+
+impl StoredOrder {
+    /// `before` has the numbers of imported and skipped events before these rows.
+    async fn check(&mut self, client: &Client, rows: &[Row], before: (u64, u64), report: &Report) {
+        let (Some(first), Some(last)) = (rows.first(), rows.last()) else { return };
+        if report.imported > before.0 {
+            self.first_imported.get_or_insert_with(|| first.event.event_id.clone());
+        }
+        if let Some(first) = &self.first_imported
+            && report.skipped > before.1
+            && !self.differs
+        {
+            self.differs = is_stored_after(client, first, &last.event.event_id).await;
+        }
+    }
+}
+
+/// Whether an event has a higher position than another one. False if the caller may not read them.
+async fn is_stored_after(client: &Client, event_id: &str, other_id: &str) -> bool {
+    let position = async |event_id: &str| {
+        let request = v1::GetEventRequest { event_id: event_id.to_owned(), ..Default::default() };
+        client.get_event(request).await.ok().map(|event| event.position)
+    };
+    position(event_id).await.zip(position(other_id).await).is_some_and(|(own, other)| own > other)
+}
