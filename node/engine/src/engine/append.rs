@@ -169,11 +169,7 @@ fn find_known_ids(
     let mut locations = Vec::new();
     for event_id in appends.iter().flat_map(|append| event_ids(&append.record)) {
         events += 1;
-        let found = match ids_in_files.binary_search(&event_id) {
-            Ok(_) => engine.find_event(&event_id)?,
-            Err(_) => engine.find_unsealed_event(&event_id)?,
-        };
-        if let Some(location) = found {
+        if let Some(location) = engine.find_event_among(&event_id, ids_in_files)? {
             first = first.or(Some(event_id));
             locations.push(location);
         }

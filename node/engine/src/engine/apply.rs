@@ -126,7 +126,9 @@ impl Engine {
             Command::Schema(command) => self.apply_schema(command)?,
             Command::Link(command) => self.apply_link(command)?,
             Command::Archive(command) => self.apply_archive(command)?,
-            Command::Import(command) => self.apply_import(command, schema_revision)?,
+            Command::Import(command) => {
+                self.apply_import(command, schema_revision, ids_in_files)?
+            }
             Command::Key(command) => self.apply_key(command)?,
             Command::Incarnation(command) => {
                 if matches!(command, IncarnationCommand::TakeOver(_)) {
@@ -204,12 +206,16 @@ impl Engine {
         self.find_event_in_newest(usize::MAX, event_id)
     }
 
-    /// Like [`Self::find_event`], for an id that no sealed layer has.
-    pub(super) fn find_unsealed_event(
+    /// Like [`Self::find_event`], but searches the sealed layers only for one of [`super::Layers::ids_in_files`].
+    pub(super) fn find_event_among(
         &self,
         event_id: &[u8; 16],
+        ids_in_files: &[[u8; 16]],
     ) -> Result<Option<(StoredRecord, u32)>, ReadError> {
-        self.find_event_in_newest(1 + self.layers.frozen().len(), event_id)
+        match ids_in_files.binary_search(event_id) {
+            Ok(_) => self.find_event(event_id),
+            Err(_) => self.find_event_in_newest(1 + self.layers.frozen().len(), event_id),
+        }
     }
 
     fn find_event_in_newest(

@@ -176,14 +176,18 @@ impl Layers {
         }));
     }
 
-    /// The event ids in the appends of a group that a sealed layer may have, in order. The filters exclude nearly all
-    /// new ids, at a lower cost for many together. A filter that cannot be read excludes none.
+    /// The event ids in the appends and imports of a group that a sealed layer may have, in order. The filters exclude
+    /// nearly all new ids, at a lower cost for many together. A filter that cannot be read excludes none.
     pub fn ids_in_files(&self, commands: &[(Command, u64)]) -> Vec<[u8; 16]> {
+        self.select_ids_in_files(appended(commands).flat_map(event_ids))
+    }
+
+    /// Like [`Self::ids_in_files`], for the ids of a command that is not proposed yet.
+    pub fn select_ids_in_files(&self, ids: impl Iterator<Item = [u8; 16]>) -> Vec<[u8; 16]> {
         if !self.has_files() {
             return Vec::new();
         }
-        let ids = appended(commands).flat_map(event_ids).collect();
-        self.recent.passing_ids(ids, |ids| self.filter_ids(ids))
+        self.recent.passing_ids(ids.collect(), |ids| self.filter_ids(ids))
     }
 
     fn filter_ids(&self, mut ids: Vec<[u8; 16]>) -> Vec<[u8; 16]> {
@@ -233,13 +237,17 @@ impl Layers {
     }
 }
 
-/// The records of the appends among the commands.
+/// The records of the appends and imports among the commands.
 fn appended(commands: &[(Command, u64)]) -> impl Iterator<Item = &RecordView> {
     let appends = commands.iter().flat_map(|(command, _)| match command {
         Command::Append { appends, .. } => appends.as_slice(),
         _ => &[],
     });
-    appends.map(|append| &append.record)
+    let imports = commands.iter().flat_map(|(command, _)| match command {
+        Command::Import(import) => import.events.as_slice(),
+        _ => &[],
+    });
+    appends.map(|append| &append.record).chain(imports.map(|event| &event.record))
 }
 
 /// The position after the last record of sealed layers.

@@ -61,7 +61,7 @@ fn read_for(command: &Command, layers: &Layers) -> Result<(), ReadError> {
         }
         Command::Archive(command) => read_for_archive(command, layers),
         Command::Import(import) => {
-            import.records().try_for_each(|record| read_for_record(record, layers))
+            import.records().try_for_each(|record| read_for_stream(record, layers))
         }
         Command::Link(LinkCommand::Delete { name, with_stream: true }) => {
             read_for_deletion(&link_stream(name), layers)

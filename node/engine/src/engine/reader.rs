@@ -232,6 +232,25 @@ impl StateReader {
         }
     }
 
+    /// The ids that an event may have, in ascending order. For many new ids, this costs less than a look-up of each.
+    pub fn select_possible_ids(&self, ids: &[[u8; 16]]) -> Result<Vec<[u8; 16]>, ReadError> {
+        let mut possible = Vec::new();
+        let mut search = |layer: &dyn Layer| {
+            for id in ids {
+                possible.extend(layer.event_location(id)?.map(|_| *id));
+            }
+            Ok::<_, ReadError>(())
+        };
+        let engine = self.engine.read();
+        search(&engine.active)?;
+        let layers = engine.layers.clone();
+        drop(engine);
+        layers.frozen().iter().try_for_each(|frozen| search(frozen.as_ref()))?;
+        possible.extend(layers.select_ids_in_files(ids.iter().copied()));
+        possible.sort_unstable();
+        Ok(possible)
+    }
+
     /// Like [`Self::event`], without decryption.
     fn stored_event(&self, event_id: Uuid) -> Result<Option<RecordedEvent>, ReadError> {
         let event_id = event_id.as_bytes();

@@ -1,6 +1,8 @@
 //! Applies an import. Checks all events before it stores the first one.
 
-use std::collections::BTreeMap;
+use std::collections::HashMap;
+
+use foldhash::quality::RandomState;
 
 use super::command::Existing;
 use super::{ImportCommand, ImportEvent, ImportMode, ImportOutcome, ImportRefusal, Imported};
@@ -10,21 +12,25 @@ use crate::event::{RecordView, described_stream, is_system_stream};
 /// The highest version at which a stream may begin. Its later versions must fit the signed numbers of the protocol.
 const FIRST_VERSION_MAX: u64 = 1 << 62;
 
+/// Apply only looks entries up, so their random order has no effect.
+type ByStream<'a, T> = HashMap<&'a str, T, RandomState>;
+
 impl Engine {
     /// `schema_revision` is the revision with which the leader has validated the events.
     pub(in crate::engine) fn apply_import(
         &mut self,
         command: ImportCommand,
         schema_revision: u64,
+        ids_in_files: &[[u8; 16]],
     ) -> Result<Outcome, ReadError> {
         let ImportCommand { mode, events } = command;
-        let new = match self.find_new_events(&events, mode)? {
+        let new = match self.find_new_events(&events, mode, ids_in_files)? {
             Ok(new) => new,
             Err(refusal) => return Ok(Outcome::Refused(refusal)),
         };
         let is_outdated =
             mode != ImportMode::Restore && schema_revision != self.state.schemas.revision();
-        let mut heads: BTreeMap<&str, Option<Head>> = BTreeMap::new();
+        let mut heads: ByStream<'_, Option<Head>> = with_capacity(new.len());
         for event in &new {
             let stream_id = event.record.stream_id();
             if !event.record.has_plain_names() || !self.may_import(stream_id, mode) {
@@ -76,12 +82,14 @@ impl Engine {
         &self,
         events: &'a [ImportEvent],
         mode: ImportMode,
+        ids_in_files: &[[u8; 16]],
     ) -> Result<Result<Vec<&'a ImportEvent>, Refusal>, ReadError> {
         let mut new = Vec::with_capacity(events.len());
-        let mut by_id = BTreeMap::new();
+        let mut by_id = with_capacity(events.len());
         for event in events {
             let event_id = event.event().event_id;
-            let is_equal = if let Some((stored, index)) = self.find_event(event_id.as_bytes())? {
+            let found = self.find_event_among(event_id.as_bytes(), ids_in_files)?;
+            let is_equal = if let Some((stored, index)) = found {
                 stored.span(index).is_some_and(|span| {
                     let existing = Existing {
                         stream_id: stored.record.stream_id(),
@@ -108,7 +116,7 @@ impl Engine {
     fn check_preserved(
         &self,
         events: &[&ImportEvent],
-        heads: &BTreeMap<&str, Option<Head>>,
+        heads: &ByStream<'_, Option<Head>>,
         mode: ImportMode,
     ) -> Result<(), ImportRefusal> {
         let position = self.state.imported.next_position;
@@ -116,7 +124,7 @@ impl Engine {
             return Err(ImportRefusal::NotEmpty { position });
         }
         let (mut minimum, now_us) = (self.state.imported.epoch_us, self.state.epoch_us);
-        let mut next_versions: BTreeMap<&str, u64> = BTreeMap::new();
+        let mut next_versions: ByStream<'_, u64> = with_capacity(heads.len());
         for event in events {
             let (stream_id, event_id) = (event.record.stream_id(), event.event().event_id);
             let epoch_us = event.epoch_us;
@@ -195,4 +203,8 @@ fn equals_stored(event: &ImportEvent, existing: &Existing<'_>, mode: ImportMode)
     let again = event.event();
     event.matches_without_data(existing, mode)
         && (again.key_id != existing.event.key_id || again.data == existing.event.data)
+}
+
+fn with_capacity<K, V>(entries: usize) -> HashMap<K, V, RandomState> {
+    HashMap::with_capacity_and_hasher(entries, RandomState::default())
 }

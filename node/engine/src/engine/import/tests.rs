@@ -5,11 +5,11 @@ use std::sync::Arc;
 use proptest::prelude::*;
 use uuid::Uuid;
 
-use super::ImportMode::{Append, Preserve};
+use super::ImportMode::{Append, Preserve, PreserveWhole};
 use super::{ImportCommand, ImportEvent, ImportMode, ImportOutcome, ImportRefusal};
 use crate::engine::{
     AllRead, Command, Expectation, FeatureLevel, LogPosition, Outcome, Refusal, SharedEngine,
-    StateReader, encode_group,
+    StateReader, SubscriptionCommand, encode_group, level_needed,
 };
 use crate::event::{EventDraft, encode_record};
 
@@ -129,6 +129,43 @@ fn preserve_after_other_events_only_skips() {
     assert_eq!(import(&engine, Preserve, &[event(1, "a", 0, 10)]), counted(0, 1));
     let refused = Outcome::Refused(ImportRefusal::NotEmpty { position: 1 }.into());
     assert_eq!(import(&engine, Preserve, &[event(3, "b", 0, 10)]), refused);
+}
+
+#[test]
+fn whole_streams_begin_at_zero_or_get_versions() {
+    let engine = empty_store();
+    apply(&engine, &Command::RaiseLevel(FeatureLevel::MOVES));
+    let next = reckon_api::v1::ImportRequest::NEXT_VERSION;
+    let late = ImportRefusal::VersionGap { event_id: Uuid::from_u128(1), version: 1, next: 0 };
+    let outcome = import(&engine, PreserveWhole, &[event(1, "a", 1, 10)]);
+    assert_eq!(outcome, Outcome::Refused(late.into()));
+
+    let events = vec![event(1, "a", 0, 10), event(2, "b", next, 10), event(3, "a", next, 20)];
+    assert_eq!(import(&engine, PreserveWhole, &events), counted(3, 0));
+    assert_eq!(import(&engine, PreserveWhole, &events), counted(0, 3));
+    let expected = [event(1, "a", 0, 10), event(2, "b", 0, 10), event(3, "a", 1, 20)];
+    assert_eq!(stored(&engine), expected);
+    let command = Command::Import(ImportCommand { mode: PreserveWhole, events });
+    assert_eq!(level_needed(&command.encode()), FeatureLevel::MOVES);
+}
+
+#[test]
+fn subscription_ends_preservation_only_below_its_level() {
+    let refused = Outcome::Refused(ImportRefusal::NotEmpty { position: 1 }.into());
+    for (level, expected) in [(FeatureLevel::HOLDS, refused), (FeatureLevel::MOVES, counted(1, 0))]
+    {
+        let engine = empty_store();
+        apply(&engine, &Command::RaiseLevel(level));
+        import(&engine, Preserve, &[event(1, "a", 0, 10)]);
+        let create = SubscriptionCommand::Create { name: "s".to_owned(), definition: "all".into() };
+        apply(&engine, &Command::Subscription(create));
+        assert_eq!(import(&engine, Preserve, &[event(2, "a", 1, 20)]), expected);
+
+        let read = AllRead { include_system: true, ..AllRead::default() };
+        let notice = StateReader::new(engine).read_all(&read).unwrap().events.remove(1);
+        let changed_us = notice.event().occurred_at_us.map_or(notice.epoch_us, i64::cast_unsigned);
+        assert_eq!(changed_us, NOW_US);
+    }
 }
 
 #[test]

@@ -51,7 +51,13 @@ impl Batch {
     /// The indexes of the events that are not stored. Schemas and keys may have changed since the others were stored.
     fn find_new(&self, reader: &StateReader) -> Result<Result<Vec<usize>, Refusal>, ReadError> {
         let mut new = Vec::with_capacity(self.events.len());
-        for (index, event) in self.events.iter().enumerate() {
+        let ids: Vec<_> = self.events.iter().map(|it| it.event().event_id.into_bytes()).collect();
+        let possible = reader.select_possible_ids(&ids)?;
+        for (index, (event, id)) in self.events.iter().zip(&ids).enumerate() {
+            if possible.binary_search(id).is_err() {
+                new.push(index);
+                continue;
+            }
             let event_id = event.event().event_id;
             match reader.event_for(event.record.stream_id(), event_id)? {
                 None => new.push(index),
