@@ -81,6 +81,24 @@ def test_system_processes_each_event_once(env, app, runner_class):
             assert warehouse.repository.get(Stock.create_id()).items == expected
 
 
+@pytest.mark.parametrize("runner_class", [NewSingleThreadedRunner, NewMultiThreadedRunner])
+def test_follower_gets_all_events_of_alternating_save(env, app, runner_class):
+    shop_class = type(f"Shop{app}", (Application,), {"__module__": __name__})
+    warehouse_class = type(f"Warehouse{app}", (Warehouse,), {"__module__": __name__})
+    with runner_class(System(pipes=[[shop_class, warehouse_class]]), env) as runner:
+        shop = runner.get(shop_class)
+        place_order(shop, "earlier")
+        first, second = Order(), Order()
+        events = []
+        for order, item in [(first, "a1"), (second, "b1"), (first, "a2")]:
+            order.add(item)
+            events += order.collect_events()
+        last_id = shop.save(*events)[-1].notification.id
+        warehouse = runner.get(warehouse_class)
+        warehouse.recorder.wait(shop_class.name, last_id, timeout=60)
+        assert warehouse.repository.get(Stock.create_id()).items == ["earlier", "a1", "a2", "b1"]
+
+
 def test_encrypted_aggregate_with_snapshots_survives_restart(env, app, store):
     shop_class = type(app, (Application,), {"snapshotting_intervals": {Order: 3}})
     env |= {"CIPHER_KEY": AESCipher.create_key(16), "COMPRESSOR_TOPIC": "zlib"}

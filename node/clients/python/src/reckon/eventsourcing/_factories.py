@@ -1,15 +1,20 @@
 """The factories that the library finds in this module, and their settings."""
 
+from collections.abc import Sequence
 from dataclasses import replace
 from types import TracebackType
-from typing import ClassVar, TypeVar
+from typing import Any, ClassVar, TypeVar
 
 from eventsourcing.dcb.persistence import DCBInfrastructureFactory
+from eventsourcing.domain import DomainEventProtocol, TAggregateID
 from eventsourcing.persistence import (
     AggregateRecorder,
     BaseInfrastructureFactory,
+    EventStore,
     InfrastructureFactory,
     InfrastructureFactoryError,
+    Mapper,
+    Recording,
 )
 from eventsourcing.utils import Environment, EnvType, resolve_topic, strtobool
 
@@ -28,6 +33,14 @@ from ._snapshots import ReckonSnapshotRecorder
 from ._storage import Storage
 
 R = TypeVar("R", bound=ReckonRecorder)
+
+
+class _EventStore(EventStore[TAggregateID]):
+    def put(
+        self, domain_events: Sequence[DomainEventProtocol[TAggregateID]], **kwargs: Any
+    ) -> list[Recording[TAggregateID]]:
+        # An append groups its events by aggregate. Some runners pass this list to followers, whose ids must ascend.
+        return sorted(super().put(domain_events, **kwargs), key=lambda recording: recording.notification.id)
 
 
 class _ConnectedFactory(BaseInfrastructureFactory[ReckonTrackingRecorder]):
@@ -56,6 +69,11 @@ class Factory(_ConnectedFactory, InfrastructureFactory[ReckonTrackingRecorder]):
     """Constructs the recorders of an `Application` or a projection. They share one connection."""
 
     _DEFAULT_NAME = "stored"
+
+    def event_store(
+        self, mapper: Mapper[TAggregateID] | None = None, recorder: AggregateRecorder | None = None
+    ) -> EventStore[TAggregateID]:
+        return _EventStore(mapper or self.mapper(), recorder or self.application_recorder())
 
     def aggregate_recorder(self, purpose: str = "events") -> AggregateRecorder:
         storage = self._storage
