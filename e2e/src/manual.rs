@@ -161,6 +161,18 @@ pub const DATA: Page = Page {
 pub const READ_MODELS: Page =
     Page { path: "node/docs/read-models.md#On Kubernetes", before: "", changes: &[] };
 
+/// The section with the Job that moves a table from PostgreSQL.
+pub const MOVING: Page = Page {
+    path: "node/docs/moving.md#On Kubernetes",
+    before: "",
+    changes: &[
+        ("registry.example.com/reckon", "reckon.dev"),
+        ("kubectl apply -f - <<'END'", "kubectl apply -f - <<END"),
+        ("orders.shop.svc", "orders.$NAMESPACE.svc"),
+        ("reckon://shop/", "reckon://$NAMESPACE/"),
+    ],
+};
+
 /// The section that restarts and scales a store `orders`. The test begins with one node, which restarts quickly.
 pub const OPERATIONS: Page = Page {
     path: "operator/docs/production.md#Change a running store",
@@ -237,6 +249,7 @@ mod tests {
     fn every_change_applies_to_its_page() {
         for page in INSTALLATION.iter().chain(&RELEASE).chain(&STORE).chain(&STANDBY).chain([
             &DATA,
+            &MOVING,
             &OPERATIONS,
             &READ_MODELS,
         ]) {

@@ -80,6 +80,7 @@ const TESTS: &[Test] = tests![
     Namespace: gateway::gateway_loses_nothing_and_separates_stores,
     Namespace: read_replicas::read_replicas_serve_without_affecting_the_store,
     Namespace: read_models::documented_resource_fills_a_table,
+    Namespace: read_models::documented_job_moves_a_table,
     Namespace: failures::killing_leaders_loses_no_acknowledged_event,
     Namespace: maintenance::member_with_lost_volume_is_replaced,
     Namespace: damage::lost_log_is_named_and_repaired,

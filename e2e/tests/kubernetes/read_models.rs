@@ -1,40 +1,20 @@
-//! Tests `spec.postgres` of a subscription, with the Service and the Secrets that CloudNativePG would create.
+//! Tests `spec.postgres` of a subscription and the Job of a move, with the Service and the Secrets that CloudNativePG
+//! would create.
 
 use std::sync::Arc;
 
 use anyhow::{Context, Result, ensure};
-use reckon_e2e::{manual::READ_MODELS, wait::wait_until};
+use reckon_e2e::manual::{MOVING, READ_MODELS};
+use reckon_e2e::wait::wait_until;
 use reckon_testkit::{PostgresServer, append};
-use serde_json::json;
+use serde_json::{Value, json};
 
 use crate::manual::Reader;
 use crate::suite::{Fixture, READY_LIMIT};
 
 pub async fn documented_resource_fills_a_table(fixture: Arc<Fixture>) -> Result<()> {
-    let (host, address) =
-        (format!("shop-db-rw.{}", fixture.namespace), fixture.local_cluster()?.machine_address());
     fixture.apply_store("orders", 1)?;
-    let database = PostgresServer::start_at(address.into(), &host)
-        .await
-        .context("PostgreSQL is not installed")?;
-    let port = database.address.port();
-    let secret = |name: &str, data| json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name }, "stringData": data });
-    let login = |password: &str| {
-        secret(
-            "shop-db-app",
-            json!({ "uri": format!("postgresql://app:{password}@{host}:{port}/app") }),
-        )
-    };
-    let objects = json!({ "apiVersion": "v1", "kind": "List", "items": [
-        login("secret"),
-        secret("shop-db-ca", json!({ "ca.crt": std::fs::read_to_string(database.ca_file())? })),
-        { "apiVersion": "v1", "kind": "Service", "metadata": { "name": "shop-db-rw" },
-          "spec": { "clusterIP": "None", "ports": [{ "port": port }] } },
-        { "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
-          "metadata": { "name": "shop-db-rw", "labels": { "kubernetes.io/service-name": "shop-db-rw" } },
-          "ports": [{ "port": port }], "endpoints": [{ "addresses": [address.to_string()] }] },
-    ] });
-    fixture.kubernetes.apply(&fixture.namespace, &objects.to_string())?;
+    let database = start_database(&fixture).await?;
     let (_, setup) = include_str!("../../../node/docs/read-models.md")
         .split_once("```sql")
         .context("no setup")?;
@@ -67,8 +47,57 @@ pub async fn documented_resource_fills_a_table(fixture: Arc<Fixture>) -> Result<
     fixture.kubectl(&["wait", "--for=condition=Ready", "rsub/orders-v1", "--timeout=2m"]).await?;
 
     // Only a new pod connects with the new password.
-    fixture.kubernetes.apply(&fixture.namespace, &login("wrong").to_string())?;
+    fixture
+        .kubernetes
+        .apply(&fixture.namespace, &login(&fixture, &database, "wrong").to_string())?;
     let refused =
         r#"--for=jsonpath={.status.conditions[?(@.type=="Ready")].reason}=DatabaseRefused"#;
     fixture.kubectl(&["wait", refused, "rsub/orders-v1", "--timeout=2m"]).await.map(drop)
+}
+
+pub async fn documented_job_moves_a_table(fixture: Arc<Fixture>) -> Result<()> {
+    let database = start_database(&fixture).await?;
+    let table = "CREATE TABLE messages AS SELECT n AS global_position, n - 1 AS position, 'orders-1' AS stream_name,
+        'Placed' AS type, timestamp '2024-01-01' AS time, '{}'::jsonb AS data, NULL::jsonb AS metadata,
+        gen_random_uuid() AS id FROM generate_series(1, 3) n";
+    database.query(table).await;
+    fixture.ready_store("orders", 1).await?;
+    let folder = tempfile::tempdir()?;
+    let printed = Reader::in_folder(&fixture, folder.path()).await?.run_page(&MOVING).await?;
+    ensure!(printed.contains("3 events compared, every stream equals the source"), "{printed}");
+    Ok(())
+}
+
+/// Starts the cluster `shop-db`.
+async fn start_database(fixture: &Fixture) -> Result<PostgresServer> {
+    let address = fixture.local_cluster()?.machine_address();
+    let database = PostgresServer::start_at(address.into(), &database_host(fixture))
+        .await
+        .context("PostgreSQL is not installed")?;
+    let port = database.address.port();
+    let objects = json!({ "apiVersion": "v1", "kind": "List", "items": [
+        login(fixture, &database, "secret"),
+        secret("shop-db-ca", "ca.crt", &std::fs::read_to_string(database.ca_file())?),
+        { "apiVersion": "v1", "kind": "Service", "metadata": { "name": "shop-db-rw" },
+          "spec": { "clusterIP": "None", "ports": [{ "port": port }] } },
+        { "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice", "addressType": "IPv4",
+          "metadata": { "name": "shop-db-rw", "labels": { "kubernetes.io/service-name": "shop-db-rw" } },
+          "ports": [{ "port": port }], "endpoints": [{ "addresses": [address.to_string()] }] },
+    ] });
+    fixture.kubernetes.apply(&fixture.namespace, &objects.to_string())?;
+    Ok(database)
+}
+
+fn database_host(fixture: &Fixture) -> String {
+    format!("shop-db-rw.{}", fixture.namespace)
+}
+
+fn login(fixture: &Fixture, database: &PostgresServer, password: &str) -> Value {
+    let host = database_host(fixture);
+    let url = format!("postgresql://app:{password}@{host}:{}/app", database.address.port());
+    secret("shop-db-app", "uri", &url)
+}
+
+fn secret(name: &str, key: &str, value: &str) -> Value {
+    json!({ "apiVersion": "v1", "kind": "Secret", "metadata": { "name": name }, "stringData": { key: value } })
 }

@@ -16,22 +16,34 @@ use std::process::ExitCode;
 
 use clap::Parser as _;
 use mimalloc::MiMalloc;
+use tokio::runtime::Builder;
 
-use crate::options::{Command, Options};
+use crate::options::{Command, Options, PostgresOptions, ProcessOptions, StoreOptions};
 
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
-#[tokio::main(flavor = "current_thread")]
-async fn main() -> ExitCode {
+fn main() -> ExitCode {
     reckon_nss::use_built_in_services();
     let Options { command, store, process } = Options::parse();
     reckon_program::logging::init(process.log_json, process.log_level);
-    let sink = match command {
-        Command::Postgres(sink) => sink,
-        Command::Import(options) => return import::run(&options, &store).await,
-    };
-    match Box::pin(postgres::run(&sink, &store, &process)).await {
+    let runtime = |builder: &mut Builder| builder.enable_all().build().expect("a runtime starts");
+    match command {
+        Command::Postgres(sink) => {
+            runtime(&mut Builder::new_current_thread()).block_on(run_sink(&sink, &store, &process))
+        }
+        // The worker serves both connections while this thread converts rows.
+        Command::Import(options) => runtime(Builder::new_multi_thread().worker_threads(1))
+            .block_on(import::run(&options, &store)),
+    }
+}
+
+async fn run_sink(
+    sink: &PostgresOptions,
+    store: &StoreOptions,
+    process: &ProcessOptions,
+) -> ExitCode {
+    match Box::pin(postgres::run(sink, store, process)).await {
         Ok(()) => ExitCode::SUCCESS,
         #[allow(clippy::print_stderr, reason = "the operator reads this line")]
         Err(problem) => {

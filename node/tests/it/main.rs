@@ -22,6 +22,7 @@ mod joining;
 mod kurrentdb;
 mod manual;
 mod memory;
+mod moving;
 mod multiplexer;
 mod older_copies;
 mod open_files;

@@ -46,6 +46,8 @@ impl Converter {
                 values.invalid(Column::SchemaVersion, format!("is {number}, must be at least 1"))
             })
         });
+        // 0 leaves the version to the metadata.
+        let default_schema_version = self.columns.has(Column::SchemaVersion).into();
         let content_type = text(Column::ContentType)?;
         let mut findings = Vec::new();
         let data = self.payload(&values, Column::Data, &mut findings)?;
@@ -66,7 +68,7 @@ impl Converter {
             correlation_id: text(Column::CorrelationId)?,
             causation_id: text(Column::CausationId)?,
             actor_id: text(Column::ActorId)?,
-            schema_version: schema_version.transpose()?.unwrap_or_default(),
+            schema_version: schema_version.transpose()?.unwrap_or(default_schema_version),
             occurred_at_us: values.time(Column::OccurredAt)?,
             ..v1::Event::default()
         };

@@ -2,6 +2,7 @@
 
 use reckon_api::client::{self, Outcome};
 use reckon_import::{ImportError, Stop};
+use tokio_postgres::error::SqlState;
 
 use crate::problem::{Cause, Problem};
 
@@ -50,9 +51,11 @@ impl From<Problem> for MoveError {
 impl From<tokio_postgres::Error> for MoveError {
     fn from(error: tokio_postgres::Error) -> Self {
         let hint = error.as_db_error().and_then(|it| it.hint()).map(str::to_owned);
+        // For the sink, this means a standby that will be promoted.
+        let is_write = error.code() == Some(&SqlState::READ_ONLY_SQL_TRANSACTION);
         let converted = Self::from(Problem::from(error));
         Self {
-            kind: converted.kind,
+            kind: if is_write { Kind::Refused } else { converted.kind },
             message: format!("PostgreSQL: {}", converted.message),
             hint: hint.or(converted.hint),
         }

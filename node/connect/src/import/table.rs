@@ -192,7 +192,11 @@ impl Compared for Table {
     }
 
     fn records(&self) -> Recorded {
-        Recorded { versions: self.first_version().is_some(), times: self.has(Column::Time) }
+        Recorded {
+            versions: self.first_version().is_some(),
+            times: self.has(Column::Time),
+            schema_versions: self.has(Column::SchemaVersion),
+        }
     }
 }
 

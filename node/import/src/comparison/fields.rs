@@ -13,8 +13,11 @@ use crate::timeline::UNDATED_TAG;
 
 /// Names the first value in which a stored event differs from its row.
 pub fn find_difference(row: &Row, stored: &v1::Event) -> Option<&'static str> {
-    let recorded =
-        Recorded { versions: row.version().is_some(), times: row.time != RowTime::Unrecorded };
+    let recorded = Recorded {
+        versions: row.version().is_some(),
+        times: row.time != RowTime::Unrecorded,
+        schema_versions: row.event.schema_version > 0,
+    };
     let expected = Fields::of_row(row, recorded).hashes();
     let stored = Fields::of_stored(stored, recorded).hashes();
     expected.into_iter().zip(stored).find(|(own, other)| own != other).map(|((name, _), _)| name)
@@ -25,6 +28,7 @@ pub(super) struct Fields<'a> {
     pub stream_id: &'a str,
     event: &'a v1::Event,
     version: Option<u64>,
+    schema_version: Option<u32>,
     /// `occurred_at_us` if the event has it, because the time in the store may be that of an earlier event.
     time_us: Option<i64>,
 }
@@ -48,6 +52,7 @@ impl<'a> Fields<'a> {
             stream_id: &event.stream_id,
             event,
             version: recorded.versions.then_some(event.version),
+            schema_version: recorded.schema_versions.then_some(event.schema_version),
             time_us: event.occurred_at_us.or(time_us),
         }
     }
@@ -56,7 +61,7 @@ impl<'a> Fields<'a> {
         XxHash3_64::oneshot(self.hashes().map(|(_, hash)| hash.to_le_bytes()).as_flattened())
     }
 
-    fn hashes(&self) -> [(&'static str, u64); 13] {
+    fn hashes(&self) -> [(&'static str, u64); 14] {
         let event = self.event;
         let text = |text: &str| XxHash3_64::oneshot(text.as_bytes());
         let content_type = |name: &str| text(if name.is_empty() { JSON } else { name });
@@ -79,6 +84,7 @@ impl<'a> Fields<'a> {
             ("cause", reference(event.causation_id.as_deref().map(canonical_id))),
             ("correlation", reference(event.correlation_id.as_deref().map(canonical_id))),
             ("actor", reference(event.actor_id.as_deref().map(Cow::from))),
+            ("schema version", self.schema_version.unwrap_or_default().into()),
             ("time", self.time_us.map_or(u64::MAX / 2, i64::cast_unsigned)),
         ]
     }
@@ -92,6 +98,7 @@ mod tests {
     fn check(change: fn(&mut v1::Event), expect: Option<&str>) {
         let mut row = Row::numbered(1, "a", 4, 50);
         row.event.tags = vec!["y".to_owned(), "x".to_owned(), "y".to_owned()];
+        row.event.schema_version = 2;
         let mut stored = v1::Event { epoch_us: 50, ..row.event.clone() };
         change(&mut stored);
         assert_eq!(find_difference(&row, &stored), expect);
@@ -113,6 +120,7 @@ mod tests {
         check(|it| it.metadata = "1".into(), Some("metadata"));
         check(|it| it.tags.truncate(1), Some("tags"));
         check(|it| it.correlation_id = Some("c".to_owned()), Some("correlation"));
+        check(|it| it.schema_version = 3, Some("schema version"));
         check(|it| it.epoch_us = 51, Some("time"));
     }
 }

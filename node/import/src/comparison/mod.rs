@@ -38,7 +38,7 @@ pub trait Compared {
     /// The start of the names of all its streams.
     fn stream_prefix(&self) -> &str;
 
-    /// Whether its rows have versions and times.
+    /// Which values its rows have.
     fn records(&self) -> Recorded;
 }
 
@@ -47,6 +47,7 @@ pub trait Compared {
 pub struct Recorded {
     pub versions: bool,
     pub times: bool,
+    pub schema_versions: bool,
 }
 
 /// The result of a comparison.
@@ -82,7 +83,8 @@ impl Comparison {
     }
 }
 
-/// Compares id, version, type, data, metadata, tags, references and time of each event, and the order in each stream.
+/// Compares id, version, type, data, metadata, tags, references, schema version and time of each event, and the order
+/// in each stream.
 pub async fn compare<S: Compared>(
     client: &Client,
     source: &S,

@@ -11,6 +11,7 @@ mod export;
 mod first_steps;
 mod lost_quorum;
 mod members;
+mod moving;
 mod operations;
 mod page;
 mod proxies;

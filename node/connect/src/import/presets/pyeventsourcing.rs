@@ -63,12 +63,7 @@ pub fn select(table: &FoundTable) -> Selection {
     };
     let stream_prefix = format!("{prefix}-");
     let application = Application { name: name.to_owned(), prefix, schema: table.schema.clone() };
-    Selection {
-        query,
-        stream_prefix,
-        application: Some(application),
-        ..Selection::default()
-    }
+    Selection { query, stream_prefix, application: Some(application), ..Selection::default() }
 }
 
 impl Application {
