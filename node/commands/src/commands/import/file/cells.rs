@@ -62,7 +62,7 @@ impl<'a> Cells<'a> {
             correlation_id: self.get(Field::CorrelationId, parse_name)?,
             actor_id: self.get(Field::ActorId, parse_name)?,
             schema_version: self.get(Field::SchemaVersion, parse_whole)?.unwrap_or_default(),
-            occurred_at_us: self.instant(Field::OccurredAt, Field::OccurredAtUs)?,
+            occurred_at_us: self.instant(Field::OccurredAt, Field::OccurredAtUs, true)?,
             erased: self.get(Field::Erased, parse_flag)?.unwrap_or_default(),
             encryption_key: self.get(Field::EncryptionKey, parse_name)?.unwrap_or_default(),
             ..v1::Event::default()
@@ -74,9 +74,11 @@ impl<'a> Cells<'a> {
         Ok((event, findings))
     }
 
-    /// When the source has recorded the event.
-    pub fn time(&self) -> Result<RowTime, Fault> {
-        Ok(self.instant(Field::Time, Field::EpochUs)?.map_or(RowTime::Unrecorded, RowTime::At))
+    /// When the source has recorded the event. The unit of a time is checked only if it `is_stored`.
+    pub fn time(&self, is_stored: bool) -> Result<RowTime, Fault> {
+        Ok(self
+            .instant(Field::Time, Field::EpochUs, is_stored)?
+            .map_or(RowTime::Unrecorded, RowTime::At))
     }
 
     fn required(&self, field: Field) -> Result<String, Fault> {
@@ -85,12 +87,19 @@ impl<'a> Cells<'a> {
     }
 
     /// Reads a time that has a field for its text and one for its microseconds.
-    fn instant(&self, as_text: Field, as_number: Field) -> Result<Option<i64>, Fault> {
+    fn instant(
+        &self,
+        as_text: Field,
+        as_number: Field,
+        is_stored: bool,
+    ) -> Result<Option<i64>, Fault> {
         let time_us = self.get(as_text, |value| parse_time(&value.text()?, self.options))?;
         let number: Option<i64> = self.get(as_number, parse_whole)?;
         // A stored event may have any time.
         let is_printed = ["position", "epoch_us"].iter().all(|key| self.record.find(key).is_some());
-        if let Some(number) = number.and_then(|it| u64::try_from(it).ok()).filter(|_| !is_printed) {
+        if let Some(number) =
+            number.and_then(|it| u64::try_from(it).ok()).filter(|_| is_stored && !is_printed)
+        {
             check_microseconds(as_number.name(), number).map_err(Fault::Invalid)?;
         }
         if time_us.zip(number).is_some_and(|(one, other)| one != other) {
@@ -116,7 +125,9 @@ impl<'a> Cells<'a> {
                 payload.declare_unless_json("application/octet-stream");
             }
         } else if let Some(value) = value {
-            payload.read(value, dialect, self.options.decode);
+            payload
+                .read(value, dialect, self.options.decode)
+                .map_err(|it| it.in_column(plain.name()))?;
         }
         Ok(payload)
     }

@@ -92,7 +92,7 @@ impl<'a> Converter<'a> {
     fn convert_cells(&mut self, cells: &Cells<'_>, line: u64) -> Result<Entry, Fault> {
         let (mut event, findings) = cells.event()?;
         self.add_prefix(&mut event.stream_id);
-        let time = cells.time()?;
+        let time = cells.time(self.preserves || event.occurred_at_us.is_none())?;
         if self.preserves && time == RowTime::Unrecorded {
             return Err(Fault::Invalid(
                 "--preserve needs a time in the field `time` or `epoch_us`; `--column time=NAME` names its column"

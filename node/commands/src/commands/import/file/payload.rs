@@ -25,26 +25,33 @@ impl Payload {
     }
 
     /// Takes the bytes from a value. `decodes` is the option `--decode`.
-    pub fn read(&mut self, value: Value<'_>, dialect: Dialect, decodes: bool) {
+    pub fn read(&mut self, value: Value<'_>, dialect: Dialect, decodes: bool) -> Result<(), Fault> {
         let source = value.source();
         let is_declared_other = !self.content_type.is_empty() && !is_json(&self.content_type);
         self.bytes = source.into();
         if dialect == Dialect::Table {
             if let Some(bytes) = decode_bytea(source) {
-                return self.set_decoded(bytes);
+                self.set_decoded(bytes);
+                return Ok(());
             }
-            if is_declared_other || !is_valid_json(source.as_bytes()) {
-                return self.declare_unless_json("text/plain");
+            if is_declared_other {
+                return Ok(());
             }
+            refuse_damaged_json(source)?;
+            self.declare_unless_json("text/plain");
         }
-        if !source.starts_with('"') {
-            return;
+        match source.starts_with('"').then(|| serde_json::from_str::<String>(source)) {
+            Some(Ok(content)) if is_declared_other && dialect == Dialect::CloudEvent => {
+                self.bytes = content.into();
+            }
+            Some(Ok(content)) => self.inspect_string(content, decodes),
+            _ => {}
         }
-        let Ok(content) = serde_json::from_str::<String>(source) else { return };
-        if dialect == Dialect::CloudEvent && is_declared_other {
-            self.bytes = content.into();
-            return;
-        }
+        Ok(())
+    }
+
+    /// Reports or decodes a JSON string that contains JSON or a `bytea`.
+    fn inspect_string(&mut self, content: String, decodes: bool) {
         let has_json =
             content.trim_start().starts_with(['{', '[']) && is_valid_json(content.as_bytes());
         let (bytes, finding) = match decode_bytea(&content) {
@@ -107,6 +114,18 @@ impl Payload {
 
 pub fn is_valid_json(bytes: &[u8]) -> bool {
     str::from_utf8(bytes).is_ok_and(|text| serde_json::from_str::<IgnoredAny>(text).is_ok())
+}
+
+/// Refuses a cell that begins as a JSON object and is none. A spreadsheet may have cut it off.
+fn refuse_damaged_json(text: &str) -> Result<(), Fault> {
+    if !["{\"", "[{"].iter().any(|start| text.starts_with(start)) {
+        return Ok(());
+    }
+    serde_json::from_str(text).map(|IgnoredAny| ()).map_err(|error| {
+        Fault::Invalid(format!(
+            "is damaged JSON: {error} of the value; other text that begins so needs a content type"
+        ))
+    })
 }
 
 /// Decodes the form `\x7b7d`, in which PostgreSQL prints a `bytea`.

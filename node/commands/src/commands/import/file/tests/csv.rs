@@ -124,6 +124,11 @@ fn invalid_row_ends_after_the_earlier_ones() {
         read([b"stream,type,note\r\n\r\na,T,\"1\r\n2\"\r\n", row].concat(), "")
             .assert_fault(1, 5, part);
     }
+    read("stream,type,data\na,T,[x]\na,T,\"{\"\"n\"\":\"\n", "").assert_fault(
+        1,
+        3,
+        "`data` is damaged JSON",
+    );
     read("stream,type\na,T\n", "--preserve").assert_fault(0, 2, "--preserve needs a time");
 }
 

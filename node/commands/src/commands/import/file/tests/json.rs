@@ -31,6 +31,7 @@ fn lines_of_earlier_releases_are_still_read() {
     ]);
     let events = [r#"a T data="text" as=text/plain"#, "a T version=1 data=\0A", "a T version=1"];
     read(&input, "").assert_rows(&events);
+    assert_eq!(read(lines(&[r#""occurred_at_us":5,"epoch_us":1704067200"#]), "").rows().len(), 1);
     read(format!(" row_to_json\n-----\n{input}"), "--from-line 3").assert_rows(&events);
 }
 
