@@ -85,7 +85,7 @@ async fn ambiguous_file_stores_nothing() {
         assert_has(&error, "nothing is stored");
         assert_has(
             &reckon_fails(node, &input.import(&format!("{options} --dry-run"))),
-            "1 problem",
+            ", such as in line",
         );
     }
     assert_eq!(stored(node).await, []);
