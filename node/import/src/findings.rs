@@ -17,11 +17,13 @@ pub enum Finding {
     ForeignId,
     MissingId,
     ReusedId,
+    RepeatedRow,
     DecodedData,
     JsonInString,
     HexInString,
     DataNotJson,
     LateCommit,
+    OvertakenVersion,
     LateBeginning,
     VersionGap,
     VersionOrder,
@@ -50,6 +52,10 @@ impl Finding {
             Self::ReusedId => {
                 "an earlier event has the id; --replace-reused-ids gives it another one"
             }
+            Self::RepeatedRow => {
+                "the row equals an earlier one, also in its id; to keep both, leave `id` out of the query, and to keep \
+                 one, filter the other"
+            }
             Self::DecodedData => "data or metadata is encoded as text, and is stored decoded",
             Self::JsonInString => {
                 "data or metadata is a JSON string that contains JSON, and is stored as that string"
@@ -60,6 +66,9 @@ impl Finding {
             Self::DataNotJson => "data or metadata is no JSON, and is stored as text or bytes",
             Self::LateCommit => {
                 "the row was committed after rows with higher positions were copied, and is stored after them"
+            }
+            Self::OvertakenVersion => {
+                "a later version of the stream has a lower position; the event is stored before that one"
             }
             Self::LateBeginning => {
                 "the stream lacks its first versions; with --fill-gaps, reads report them as removed"

@@ -15,6 +15,8 @@ pub const TAG_BYTES_MAX: usize = 256;
 
 /// The most versions in a gap that is filled.
 pub const GAP_VERSIONS_MAX: u64 = 10_000_000;
+/// In a table, a version may have a position that is this much above that of a later version of its stream.
+pub const OVERTAKING_POSITIONS_MAX: u64 = 10_000;
 /// How far the clock of a source may be ahead of that of the store.
 pub const CLOCK_ERROR_MAX: Duration = Duration::from_mins(1);
 /// The pause before an event is sent again whose time the store has not reached.

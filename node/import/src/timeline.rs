@@ -10,6 +10,8 @@ use crate::row::RowTime;
 
 /// The tag of an event whose source has no time for it.
 pub const UNDATED_TAG: &str = "imported_without_time";
+/// The start of a tag with the time of the source, if neither `epoch_us` nor `occurred_at_us` can keep it.
+const TIME_TAG: &str = "imported_time_us:";
 
 /// The times of the events so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -61,12 +63,27 @@ impl Timeline {
         self.latest_us = self.latest_us.max(epoch_us);
         event.epoch_us = self.latest_us;
         match (time, finding) {
-            (RowTime::At(time_us), Some(_)) => _ = event.occurred_at_us.get_or_insert(time_us),
+            (RowTime::At(time_us), Some(_)) if event.occurred_at_us.is_none() => {
+                event.occurred_at_us = Some(time_us);
+            }
+            (RowTime::At(time_us), Some(_)) if tagged_time(event).is_none() => {
+                event.tags.push(format!("{TIME_TAG}{time_us}"));
+            }
             (RowTime::Missing, _) => event.tags.push(UNDATED_TAG.to_owned()),
             _ => {}
         }
         finding
     }
+}
+
+/// The time of the source, if a tag has it.
+pub(crate) fn tagged_time(event: &v1::Event) -> Option<i64> {
+    event.tags.iter().find_map(|tag| tag.strip_prefix(TIME_TAG)?.parse().ok())
+}
+
+/// Whether [`Timeline::date`] adds such a tag.
+pub(crate) fn is_time_tag(tag: &str) -> bool {
+    tag == UNDATED_TAG || tag.starts_with(TIME_TAG)
 }
 
 /// The time since 1970 UTC.
@@ -98,6 +115,16 @@ mod tests {
     fn earlier_time_is_kept_beside_the_event() {
         let times = [At(-5), At(90), At(50), At(90)];
         check(Timeline::new(), &times, &[(1, Some(-5)), (90, None), (90, Some(50)), (90, None)]);
+    }
+
+    #[test]
+    fn tag_keeps_earlier_time_beside_an_occurrence() {
+        let mut timeline = Timeline::new();
+        timeline.continue_after(90);
+        let mut event = v1::Event { occurred_at_us: Some(7), ..v1::Event::default() };
+        timeline.date(&mut event, At(50), Duration::from_micros(NOW_US));
+        assert_eq!((event.epoch_us, event.occurred_at_us), (90, Some(7)));
+        assert_eq!(event.tags, ["imported_time_us:50"]);
     }
 
     #[test]

@@ -81,18 +81,22 @@ impl Columns {
                 );
             }
         }
-        let is_ordered =
-            columns.has(Column::Version) || (columns.has(Column::Time) && columns.has(Column::Id));
-        if !columns.has(Column::Position) && !is_ordered {
+        if !columns.has(columns.ordering()) {
             return Err(Kind::Usage
                 .with("the query has no column that orders its rows")
-                .hint("add `position`, a unique whole number; or `version`; or `time` and `id`"));
+                .hint("add `position`, a unique whole number; or `version`, or `time`"));
         }
         Ok(columns)
     }
 
     pub fn has(&self, column: Column) -> bool {
         self.0.contains_key(&column)
+    }
+
+    /// The column that orders the rows of a stream.
+    pub fn ordering(&self) -> Column {
+        let numbers = [Column::Position, Column::Version];
+        numbers.into_iter().find(|column| self.has(*column)).unwrap_or(Column::Time)
     }
 
     /// Whether the type of a column guarantees JSON.
@@ -123,14 +127,17 @@ impl Columns {
         // A time that steps back within a stream must not reorder its versions.
         let order = match (self.has(Column::Version), self.has(Column::Time)) {
             (true, true) => {
-                "max(\"time\") OVER (PARTITION BY stream ORDER BY version), stream, version"
+                "coalesce(max(\"time\"::timestamptz) OVER (PARTITION BY stream ORDER BY version), '-infinity'), \
+                 stream, version"
             }
             (true, false) => "stream, version",
-            (false, _) => "\"time\", id",
+            (false, _) => "\"time\"::timestamptz, stream",
         };
+        // Rows whose order in their stream is unknown get the same position, or none.
+        let key = self.ordering().name();
         let others = NAMES[1..].iter().map(|(column, _)| format!("\"{}\"", column.name()));
         Ok(format!(
-            "SELECT row_number() OVER (ORDER BY place) AS position, {} \
+            "SELECT CASE WHEN \"{key}\" IS NOT NULL THEN rank() OVER (ORDER BY place) END AS position, {} \
              FROM (SELECT *, ROW({order}) AS place FROM (SELECT {} FROM ({query}\n) source) converted) placed",
             others.collect::<Vec<_>>().join(", "),
             values[1..].join(", ")
@@ -213,7 +220,7 @@ mod tests {
     fn wrong_columns_are_named() {
         check_refused(&[("postion", Type::INT8)], "the query has the unknown column `postion`");
         check_refused(&[("type", Type::TEXT)], "the query has the column `type` twice");
-        check_refused(&[("time", Type::DATE)], "the query has no column that orders its rows");
+        check_refused(&[("id", Type::UUID)], "the query has no column that orders its rows");
         check_refused(
             &[("version", Type::INT4), ("time", Type::INT8)],
             "the column `time` has the type int8, must be a time",

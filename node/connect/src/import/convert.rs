@@ -56,6 +56,9 @@ impl Converter {
         }
         let metadata = self.payload(&values, Column::Metadata, &mut findings)?;
         findings.dedup();
+        let time_us = values.time(Column::Time)?;
+        // The comparison can then tell both times apart.
+        let default_occurrence = time_us.filter(|_| self.columns.has(Column::OccurredAt));
         let mut event = v1::Event {
             stream_id: [self.stream_prefix.as_str(), &stream].concat(),
             version: self.shift(&values, version)?,
@@ -69,17 +72,18 @@ impl Converter {
             causation_id: text(Column::CausationId)?,
             actor_id: text(Column::ActorId)?,
             schema_version: schema_version.transpose()?.unwrap_or(default_schema_version),
-            occurred_at_us: values.time(Column::OccurredAt)?,
+            occurred_at_us: values.time(Column::OccurredAt)?.or(default_occurrence),
             ..v1::Event::default()
         };
         take_references(&mut event);
-        let time = match values.time(Column::Time)? {
+        let time = match time_us {
             Some(time_us) => RowTime::At(time_us),
             None if self.columns.has(Column::Time) => RowTime::Missing,
             None => RowTime::Unrecorded,
         };
         let mut row = Row { findings, ..Row::new(event, time, Place::Position(position)) };
-        match (values.get::<Id<'_>>(Column::Id)?, version) {
+        // Versions that are ignored need not be unique.
+        match (values.get::<Id<'_>>(Column::Id)?, self.first_version.and(version)) {
             (Some(Id::Uuid(id)), _) if !id.is_nil() => row.event.event_id = id.to_string(),
             (Some(Id::Text(id)), _) if !id.is_empty() => row.set_id(id),
             (_, Some(version)) => row.derive_id(version),

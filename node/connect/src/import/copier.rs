@@ -3,22 +3,26 @@
 use std::time::Instant;
 
 use futures::StreamExt as _;
-use reckon_api::Client;
+use reckon_api::{Client, client};
 use reckon_import::limits::{REQUEST_BYTES, REQUEST_EVENTS_MAX};
-use reckon_import::{Finding, Loader, Place, Row};
+use reckon_import::{Finding, Loader, Mended, Place, Row, Stop, gap_start};
 
 use super::cursor::Cursor;
 use super::error::MoveError;
 use super::options::ImportOptions;
 use super::output::{ProgressLine, print_notice};
 use super::resume::Tail;
+use super::session::Session;
 use super::table::{Records, Table};
 use crate::limits::ROUND_DELAY;
 
 #[derive(Debug)]
 pub struct Copier<'a> {
     client: &'a Client,
+    options: &'a ImportOptions,
     pub loader: Loader<'a>,
+    /// A second connection, opened for the first gap in a stream.
+    lookups: Option<Session>,
     from_position: Option<i64>,
     /// `None`: the store must be asked where the import continues.
     state: Option<(Cursor, Tail)>,
@@ -37,10 +41,12 @@ struct Batch {
 }
 
 impl<'a> Copier<'a> {
-    pub fn new(client: &'a Client, options: &ImportOptions) -> Self {
+    pub fn new(client: &'a Client, options: &'a ImportOptions) -> Self {
         Self {
             client,
+            options,
             loader: Loader::new(client, options.rules(), print_notice),
+            lookups: None,
             from_position: options.from_position,
             state: None,
             progress: ProgressLine::start(),
@@ -64,17 +70,39 @@ impl<'a> Copier<'a> {
             let mut batch = Batch::read(&mut records, &cursor, &mut tail).await;
             while !batch.positions.is_empty() && batch.failure.is_none() {
                 let reading = Batch::read(&mut records, &cursor, &mut tail);
-                let (stored, next) = futures::join!(self.loader.store(&mut batch.rows), reading);
+                let (stored, next) = futures::join!(self.store(table, &mut batch.rows), reading);
                 stored?;
                 self.record(&batch, &mut cursor, last);
                 batch = next;
             }
-            self.loader.store(&mut batch.rows).await?;
+            self.store(table, &mut batch.rows).await?;
             batch.failure.map_or(Ok(()), Err)?;
             self.from_position = None;
         }
         self.state = Some((cursor, Tail::default()));
         Ok(last)
+    }
+
+    /// Marten draws positions before it reads the version of a stream, so a version can overtake the one before it.
+    async fn store(&mut self, table: &Table, rows: &mut [Row]) -> Result<(), MoveError> {
+        let mut find_overtaken = async |row: &Row, error: &client::Error| {
+            let Some(first) = gap_start(error, &row.event) else { return Ok(None) };
+            let session = match self.lookups.take() {
+                Some(session) => session,
+                None => Session::connect(self.options).await?,
+            };
+            let found = table.find_overtaken(&session, row, first).await?;
+            self.lookups = Some(session);
+            Ok::<_, MoveError>(found)
+        };
+        let stored = self.loader.store_with(rows, async |(row, error)| {
+            let found = find_overtaken(row, error).await.map_err(|it| Stop::Source(it.into()))?;
+            Ok(found.map(|mut earlier| {
+                earlier.findings.push(Finding::OvertakenVersion);
+                Mended::After(Box::new(earlier))
+            }))
+        });
+        Ok(stored.await?)
     }
 
     async fn resume(&mut self, table: &Table) -> Result<(Cursor, Tail), MoveError> {

@@ -79,6 +79,9 @@ impl From<ImportError> for MoveError {
     fn from(ImportError { row, stop, hint, .. }: ImportError) -> Self {
         let cause = match stop {
             Stop::Store(error) => Self::from(*error),
+            Stop::Source(error) => error
+                .downcast()
+                .map_or_else(|other| Kind::Refused.with(other.to_string()), |own| *own),
             other => Kind::Refused.with(other.to_string()),
         };
         Self {

@@ -96,7 +96,16 @@ impl Move<'_> {
             print_notice("the rows have no `data`, so the events have none");
         }
         match self.options.step() {
-            Step::DryRun => self.survey(&table).await,
+            Step::DryRun => {
+                if self.options.preset.is_some() {
+                    let query = selection.query.split_inclusive('\n').map(str::trim_start);
+                    print_notice(&format!(
+                        "the query of the preset is:\n{}",
+                        query.collect::<String>()
+                    ));
+                }
+                self.survey(&table).await
+            }
             Step::Compare => self.compare(&table).await,
             Step::Follow => self.follow(table).await,
             Step::Finish => self.finish(&selection, &table).await,
@@ -208,7 +217,8 @@ impl Move<'_> {
         }
         if !comparison.has_same_order {
             print_notice(
-                "rows that were committed late are stored after rows of other streams with higher positions",
+                "the store has some events in another order than their positions: those that were committed late, or \
+                 overtaken by a later version",
             );
         }
         if comparison.source_events == 0 {

@@ -16,7 +16,8 @@ use crate::postgres::{Access, Database, Target};
 /// no long read.
 const BEGIN: &str = "BEGIN READ ONLY; SET LOCAL row_security = off; SET LOCAL statement_timeout = 0; \
     SET LOCAL idle_in_transaction_session_timeout = 0; SET LOCAL DateStyle = ISO; SET LOCAL TimeZone = UTC; \
-    SET LOCAL IntervalStyle = postgres; SET LOCAL bytea_output = hex; SET LOCAL extra_float_digits = 3";
+    SET LOCAL IntervalStyle = postgres; SET LOCAL bytea_output = hex; SET LOCAL extra_float_digits = 3; \
+    SELECT set_config('transaction_timeout', '0', true) WHERE current_setting('transaction_timeout', true) <> '0'";
 
 pub type Parameters<'a> = &'a [(&'a (dyn ToSql + Sync), Type)];
 

@@ -5,6 +5,7 @@ use futures::{StreamExt as _, TryStreamExt as _};
 use reckon_api::v1;
 use reckon_import::comparison::{Compared, Recorded};
 use reckon_import::ids::id_before_replacement;
+use reckon_import::limits::OVERTAKING_POSITIONS_MAX;
 use reckon_import::{Place, Row};
 use tokio_postgres::types::Type;
 
@@ -69,7 +70,7 @@ impl Table {
     /// The highest position that is committed. A null position is an error, and sorts first.
     pub async fn last_position(&self) -> Result<Option<i64>, MoveError> {
         let found = self.first_record("ORDER BY position DESC").await?;
-        found.as_ref().map(position_of).transpose()
+        found.map(|record| self.position_of(&record)).transpose()
     }
 
     /// The first time in the table, in microseconds since 1970 UTC.
@@ -88,19 +89,19 @@ impl Table {
     }
 
     pub async fn read_all(&self) -> Result<Records<'_>, MoveError> {
-        self.read("true", &[]).await
+        self.read("ORDER BY position", &[]).await
     }
 
     /// Reads the rows within the [bounds of a cursor](super::cursor::Cursor::bounds), up to the position `last`.
     pub async fn read_within(&self, bounds: &[i64], last: i64) -> Result<Records<'_>, MoveError> {
         // The planner expects few rows for `= 1`, and would sort the table instead of using its index.
-        let condition = "position BETWEEN $1 AND $2 AND width_bucket(position::int8, $3) % 2 <> 0";
+        let clauses = "WHERE position BETWEEN $1 AND $2 AND width_bucket(position::int8, $3) % 2 <> 0 ORDER BY position";
         let values = [
             (&bounds[0] as _, Type::INT8),
             (&last as _, Type::INT8),
             (&bounds as _, Type::INT8_ARRAY),
         ];
-        self.read(condition, &values).await
+        self.read(clauses, &values).await
     }
 
     /// The position of the row from which a stored event was copied.
@@ -119,39 +120,92 @@ impl Table {
         Ok(found)
     }
 
+    /// The row near `row` with the lowest version of its stream, from `first` on and below its own. `session` is a second
+    /// connection, because the table's own is reading.
+    pub async fn find_overtaken(
+        &self,
+        session: &Session,
+        row: &Row,
+        first: u64,
+    ) -> Result<Option<Row>, MoveError> {
+        let (Place::Position(position), Some(shift)) = (row.place, self.first_version()) else {
+            return Ok(None);
+        };
+        let statement = format!(
+            "{} WHERE stream = $1 AND version >= $2 AND version < $3 AND position BETWEEN $4 AND $5 \
+             ORDER BY version, position LIMIT 1",
+            self.select
+        );
+        let bounds = [
+            shift.saturating_add_unsigned(first),
+            shift.saturating_add_unsigned(row.event.version),
+            position.saturating_sub_unsigned(OVERTAKING_POSITIONS_MAX),
+            position.saturating_add_unsigned(OVERTAKING_POSITIONS_MAX),
+        ];
+        let name = self.name_in_table(&row.event.stream_id);
+        let mut values = vec![(&name as _, Type::TEXT)];
+        values.extend(bounds.iter().map(|bound| (bound as _, Type::INT8)));
+        let Some(record) = session.query(&statement, &values).await?.pop() else { return Ok(None) };
+        Ok(Some(self.converter.convert(&record, self.position_of(&record)?)?))
+    }
+
+    fn name_in_table<'a>(&self, stream_id: &'a str) -> &'a str {
+        stream_id.strip_prefix(&self.converter.stream_prefix).unwrap_or(stream_id)
+    }
+
     async fn read_stream(
         &self,
         stream_id: &str,
         version: Option<i64>,
     ) -> Result<Records<'_>, MoveError> {
-        let name = stream_id.strip_prefix(&self.converter.stream_prefix).unwrap_or(stream_id);
+        let name = self.name_in_table(stream_id);
         let name = (&name as _, Type::TEXT);
         match &version {
             Some(version) => {
-                self.read("stream = $1 AND version = $2", &[name, (version as _, Type::INT8)]).await
+                let values = [name, (version as _, Type::INT8)];
+                self.read("WHERE stream = $1 AND version = $2 ORDER BY position", &values).await
             }
-            None => self.read("stream = $1", &[name]).await,
+            None if self.first_version().is_some() => {
+                self.read("WHERE stream = $1 ORDER BY version, position", &[name]).await
+            }
+            None => self.read("WHERE stream = $1 ORDER BY position", &[name]).await,
         }
     }
 
-    async fn read(
-        &self,
-        condition: &str,
-        values: Parameters<'_>,
-    ) -> Result<Records<'_>, MoveError> {
-        let statement = format!("{} WHERE {condition} ORDER BY position", self.select);
+    async fn read(&self, clauses: &str, values: Parameters<'_>) -> Result<Records<'_>, MoveError> {
+        let statement = format!("{} {clauses}", self.select);
         let mut previous = None;
         let convert = move |record: Result<tokio_postgres::Row, tokio_postgres::Error>| {
             let record = record?;
-            let position = position_of(&record)?;
+            let position = self.position_of(&record)?;
             if previous.replace(position) == Some(position) {
-                return Err(Kind::Refused.with(format!("two rows have the position {position}")).hint(
-                    "a position must be unique; check the joins of the query, or move each tenant by itself",
-                ));
+                return Err(self.refuse_tie(&record, position));
             }
             Ok(self.converter.convert(&record, position))
         };
         Ok(self.session.stream(&statement, values).await?.map(convert).boxed_local())
+    }
+
+    fn position_of(&self, record: &tokio_postgres::Row) -> Result<i64, MoveError> {
+        let position = Values { record, position: 0 }.number(Column::Position)?;
+        let column = self.converter.columns.ordering().name();
+        position.ok_or_else(|| {
+            Kind::Refused
+                .with(format!("a row has no {column}: the column is null, but orders the rows"))
+        })
+    }
+
+    fn refuse_tie(&self, record: &tokio_postgres::Row, position: i64) -> MoveError {
+        let column = self.converter.columns.ordering();
+        if column == Column::Position {
+            return Kind::Refused.with(format!("two rows have the position {position}")).hint(
+                "a position must be unique; check the joins of the query, or move each tenant by itself",
+            );
+        }
+        let stream = record.try_get::<_, &str>(Column::Stream as usize).unwrap_or_default();
+        Kind::Refused
+            .with(format!("two rows of stream `{stream:.200}` have the same {}, so their order is unknown", column.name()))
+            .hint("give the order as `row_number() OVER (ORDER BY …) AS position`, by columns that are unique together")
     }
 
     async fn first_record(&self, clauses: &str) -> Result<Option<tokio_postgres::Row>, MoveError> {
@@ -160,7 +214,7 @@ impl Table {
 
     async fn find_first_version(&self) -> Result<Option<i64>, MoveError> {
         let Some(record) = self.first_record("ORDER BY position").await? else { return Ok(None) };
-        let values = Values { record: &record, position: position_of(&record)? };
+        let values = Values { record: &record, position: self.position_of(&record)? };
         match values.number(Column::Version)? {
             Some(first @ (0 | 1)) => Ok(Some(first)),
             other => {
@@ -195,6 +249,7 @@ impl Compared for Table {
         Recorded {
             versions: self.first_version().is_some(),
             times: self.has(Column::Time),
+            occurrences: self.has(Column::OccurredAt),
             schema_versions: self.has(Column::SchemaVersion),
         }
     }
@@ -208,11 +263,6 @@ impl From<Unreadable> for MoveError {
             "correct the row or the query; --dry-run counts such rows"
         })
     }
-}
-
-fn position_of(record: &tokio_postgres::Row) -> Result<i64, MoveError> {
-    let position = Values { record, position: 0 }.number(Column::Position)?;
-    position.ok_or_else(|| Kind::Refused.with("a row has no position: the column is null"))
 }
 
 async fn choose_time_zone(

@@ -179,7 +179,11 @@ impl Engine {
         // The changed stream may be the stream of notices itself.
         let notices = self.active.head_here(NOTICES_STREAM).copied().or(notices);
         self.active.add_record_bytes(record.bytes().len());
-        self.push(record, notices);
+        if super::subscriptions::is_journal(stream_id) && self.journals_between_imports() {
+            self.push_between_imports(record, notices);
+        } else {
+            self.push(record, notices);
+        }
         removal_result(&head)
     }
 }

@@ -179,6 +179,11 @@ impl StateReader {
         self.engine.read().accepts_preserved()
     }
 
+    /// The position after the events that were imported with their times. None of them belongs to an atomic append.
+    pub fn preserved_end(&self) -> u64 {
+        self.engine.read().state.imported.next_position
+    }
+
     /// Whether the store has events with preserved times, and accepts further ones.
     pub fn is_preserving(&self) -> bool {
         self.engine.read().is_preserving()

@@ -5,7 +5,7 @@ use twox_hash::XxHash3_64;
 use super::fields::Fields;
 use crate::limits::COMPARED_GROUPS;
 
-/// Depends on the events and on their order.
+/// Depends on a sequence of events.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(super) struct Digest {
     pub events: u64,
@@ -13,7 +13,17 @@ pub(super) struct Digest {
 }
 
 impl Digest {
-    pub fn add(&mut self, event_hash: u64) {
+    /// Depends on the order of the events only if they have no versions, which would show it.
+    pub fn add(&mut self, fields: &Fields<'_>, event_hash: u64) {
+        if fields.has_version() {
+            self.events += 1;
+            self.chain = self.chain.wrapping_add(event_hash);
+        } else {
+            self.add_in_order(event_hash);
+        }
+    }
+
+    fn add_in_order(&mut self, event_hash: u64) {
         self.events += 1;
         let link = u128::from(self.chain) << 64 | u128::from(event_hash);
         self.chain = XxHash3_64::oneshot(&link.to_le_bytes());
@@ -34,8 +44,8 @@ impl GroupDigests {
 
     pub fn add(&mut self, fields: &Fields<'_>) {
         let hash = fields.hash();
-        self.all.add(hash);
-        self.groups[group_of(fields.stream_id)].add(hash);
+        self.all.add_in_order(hash);
+        self.groups[group_of(fields.stream_id)].add(fields, hash);
     }
 
     /// In ascending order.

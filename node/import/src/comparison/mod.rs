@@ -17,8 +17,8 @@ use serde::Serialize;
 use self::digests::{Digest, GroupDigests, group_of};
 use self::fields::Fields;
 pub use self::fields::find_difference;
+pub(crate) use self::fields::{has_time_of, hash_content};
 use crate::count;
-use crate::ids::id_before_replacement;
 use crate::limits::{DESCRIBED_STREAMS_MAX, GROUPS_PER_PASS};
 use crate::loader::{GAP_TYPE, PLACEHOLDER_TYPE};
 use crate::row::Row;
@@ -29,7 +29,7 @@ use crate::storable::is_stream_name;
 pub trait Compared {
     type Error: From<Error>;
 
-    /// Reads the rows of one stream, or of all, in their order.
+    /// Reads the rows of one stream in the order of its versions, or all rows in their order.
     async fn rows(
         &self,
         stream_id: Option<&str>,
@@ -44,9 +44,12 @@ pub trait Compared {
 
 /// Which of the values that a store could assign itself come from the source.
 #[derive(Debug, Clone, Copy)]
+#[allow(clippy::struct_excessive_bools, reason = "each tells of one column")]
 pub struct Recorded {
     pub versions: bool,
     pub times: bool,
+    /// Each row with a time also has `occurred_at_us`.
+    pub occurrences: bool,
     pub schema_versions: bool,
 }
 
@@ -110,7 +113,7 @@ pub async fn compare<S: Compared>(
         has_same_order: expected.all == stored.all,
         ..Comparison::default()
     };
-    // A group also differs if its streams are equal, but alternate in another order.
+    // Without versions, a group also differs if its streams are equal, but alternate in another order.
     for groups in expected.differing(&stored).chunks(GROUPS_PER_PASS) {
         let streams = sides.find_differing_streams(groups).await?;
         result.differing_streams = streams.len() as u64;
@@ -136,8 +139,8 @@ struct Sides<'a, S> {
     client: &'a Client,
     source: &'a S,
     recorded: Recorded,
-    /// The ids of the events that the store has only as placeholders, by their stream.
-    placeholders: HashMap<String, HashSet<String>>,
+    /// The [identities](Fields::hash_identity) of the events that the store has only as placeholders.
+    placeholders: HashSet<u64>,
 }
 
 impl<'a, S: Compared> Sides<'a, S> {
@@ -148,20 +151,20 @@ impl<'a, S: Compared> Sides<'a, S> {
         filter.terms.push(v1::FilterTerm { negate: false, kind });
         let request = v1::ReadAllRequest { filter: Some(filter), ..Default::default() };
         let mut events = client.read_all(request).await?;
-        let mut placeholders: HashMap<_, HashSet<_>> = HashMap::new();
+        let recorded = source.records();
+        let mut placeholders = HashSet::new();
         while let Some(event) = events.try_next().await? {
             if event.erased {
-                let id = id_before_replacement(&event).to_owned();
-                placeholders.entry(event.stream_id).or_default().insert(id);
+                placeholders.insert(Fields::of_stored(&event, recorded).hash_identity());
             }
         }
-        Ok(Self { client, source, recorded: source.records(), placeholders })
+        Ok(Self { client, source, recorded, placeholders })
     }
 
     fn is_copied(&self, row: &Row) -> bool {
-        let placeholders = self.placeholders.get(&row.event.stream_id);
-        is_stream_name(&row.event.stream_id)
-            && !placeholders.is_some_and(|ids| ids.contains(&row.event.event_id))
+        let has_placeholder = !self.placeholders.is_empty()
+            && self.placeholders.contains(&Fields::of_row(row, self.recorded).hash_identity());
+        is_stream_name(&row.event.stream_id) && !has_placeholder
     }
 
     /// Reads both sides at the same time.
@@ -194,7 +197,7 @@ impl<'a, S: Compared> Sides<'a, S> {
     async fn find_differing_streams(&self, groups: &[usize]) -> Result<Vec<String>, S::Error> {
         let add = |digests: &mut HashMap<String, Digest>, fields: Fields<'_>| {
             if groups.binary_search(&group_of(fields.stream_id)).is_ok() {
-                digests.entry(fields.stream_id.to_owned()).or_default().add(fields.hash());
+                digests.entry(fields.stream_id.to_owned()).or_default().add(&fields, fields.hash());
             }
         };
         let mut expected = HashMap::new();

@@ -26,6 +26,9 @@ pub enum Stop {
     /// The store has refused the row, or is unavailable.
     #[error(transparent)]
     Store(Box<Error>),
+    /// The source has failed while it looked for an earlier version.
+    #[error(transparent)]
+    Source(Box<dyn std::error::Error + Send + Sync>),
     #[error("its time is more than a minute in the future")]
     FutureTime,
     #[error("stream `{stream}` lacks {versions} versions, at most {GAP_VERSIONS_MAX} are filled")]
@@ -43,6 +46,7 @@ impl ImportError {
         let stop = stop.into();
         let hint = match &stop {
             Stop::Store(error) => hint_for(row, error),
+            Stop::Source(_) => None,
             Stop::FutureTime => Some(
                 "check the clocks; --skip-unstorable gives the event the time of the one before it, and keeps its own \
                  as occurred_at_us",

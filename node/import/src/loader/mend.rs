@@ -14,8 +14,9 @@ use tonic::Code;
 use super::error::Stop;
 use super::gaps::{fill_gap, gap_start};
 use super::{Loader, Mended, Versions};
-use crate::comparison::find_difference;
+use crate::comparison::{find_difference, has_time_of};
 use crate::findings::Finding;
+use crate::ids::id_before_replacement;
 use crate::limits::{CLOCK_ERROR_MAX, CLOCK_PAUSE};
 use crate::row::{Row, RowTime};
 use crate::storable::{are_tags, is_name, is_stream_name};
@@ -84,7 +85,8 @@ impl Loader<'_> {
             }
             let mut same = row.clone();
             same.event.version = stored.version;
-            // Before version 0.2.5, an import took no references from the metadata.
+            // Before version 0.2.5, an import kept no replaced id, and took no references from the metadata.
+            id_before_replacement(&stored).clone_into(&mut same.event.event_id);
             for (own, other) in [
                 (&mut same.event.causation_id, &stored.causation_id),
                 (&mut same.event.correlation_id, &stored.correlation_id),
@@ -92,10 +94,13 @@ impl Loader<'_> {
             ] {
                 own.take_if(|_| other.is_none());
             }
-            if self.rules.versions == Versions::Assigned && row.time == RowTime::Missing {
+            let keeps_time = row.time != RowTime::Missing && row.event.occurred_at_us.is_none();
+            if self.rules.versions == Versions::Assigned && !keeps_time {
                 same.time = RowTime::Unrecorded;
             }
-            if stored.event_type == PLACEHOLDER_TYPE || find_difference(&same, &stored).is_none() {
+            let is_placeholder =
+                stored.event_type == PLACEHOLDER_TYPE && has_time_of(&same, &stored);
+            if is_placeholder || find_difference(&same, &stored).is_none() {
                 self.timeline.continue_after(stored.epoch_us);
                 return Ok(true);
             }
@@ -124,7 +129,7 @@ impl Loader<'_> {
         let other = self.find_event(row.event.event_id.clone()).await?;
         let is_changed_copy = self.demanded_version(row).is_some()
             && other.as_ref().is_some_and(|other| self.is_at_place_of(row, other));
-        let is_replaced = crate::ids::id_before_replacement(&row.event) != row.event.event_id;
+        let is_replaced = id_before_replacement(&row.event) != row.event.event_id;
         if self.rules.replace_reused_ids && !is_changed_copy && !is_replaced {
             row.replace_id();
             self.report.replaced_ids += 1;

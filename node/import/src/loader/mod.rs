@@ -44,10 +44,12 @@ pub enum Versions {
 }
 
 /// What a change of a refused row has achieved.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum Mended {
     /// The row is sent again.
     Retry,
+    /// The row is sent again after this one, which is an earlier version of its stream.
+    After(Box<Row>),
     /// The store already reflects the row.
     AlreadyStored,
     /// The row is dealt with, and counted.
@@ -88,7 +90,7 @@ impl<'a> Loader<'a> {
     pub async fn store_with(
         &mut self,
         mut rows: &mut [Row],
-        mut mend_in_source: impl AsyncFnMut((&mut Row, &Error)) -> Result<Option<Mended>, Error>,
+        mut mend_in_source: impl AsyncFnMut((&mut Row, &Error)) -> Result<Option<Mended>, Stop>,
     ) -> Result<(), ImportError> {
         let mut count_max = REQUEST_EVENTS_MAX;
         while !rows.is_empty() {
@@ -109,11 +111,20 @@ impl<'a> Loader<'a> {
                     let mended = match mend_in_source((row, &error)).await {
                         Ok(Some(mended)) => Ok(mended),
                         Ok(None) => Box::pin(self.mend(row, error)).await,
-                        Err(error) => Err(error.into()),
+                        Err(stop) => Err(stop),
                     };
-                    let mended = mended.map_err(|stop| ImportError::of(row, stop))?;
-                    self.report.skipped += u64::from(mended == Mended::AlreadyStored);
-                    usize::from(mended != Mended::Retry)
+                    match mended.map_err(|stop| ImportError::of(row, stop))? {
+                        Mended::Retry => 0,
+                        Mended::After(mut earlier) => {
+                            Box::pin(self.store(std::slice::from_mut(&mut earlier))).await?;
+                            0
+                        }
+                        Mended::AlreadyStored => {
+                            self.report.skipped += 1;
+                            1
+                        }
+                        Mended::Done => 1,
+                    }
                 }
             };
             rows = &mut rows[done..];

@@ -1,6 +1,7 @@
 //! A dry run: finds what an import would change or refuse, without a store.
 
 mod parts;
+mod versions;
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -10,9 +11,11 @@ use serde::Serialize;
 use twox_hash::XxHash3_64;
 
 use self::parts::{Entry, Parts};
+use self::versions::StreamVersions;
+use crate::comparison::hash_content;
 use crate::count;
 use crate::findings::{Finding, Findings};
-use crate::limits::SAMPLE_EVENTS;
+use crate::limits::{OVERTAKING_POSITIONS_MAX, SAMPLE_EVENTS};
 use crate::loader::{Rules, Versions};
 use crate::row::{Place, Row, RowTime};
 use crate::storable::find_obstacle;
@@ -70,6 +73,7 @@ impl Survey {
 
     /// Fails if a temporary file cannot be written.
     pub fn add(&mut self, row: Row) -> io::Result<()> {
+        let content = hash_content(&row);
         let Row { mut event, time, place, follows_removal, mut findings } = row;
         if self.rules.versions != Versions::Assigned {
             findings.extend(self.timeline.date(&mut event, time, now()));
@@ -83,7 +87,6 @@ impl Survey {
         let number = self.number_of(place);
         let id = XxHash3_64::oneshot(canonical_id(&event.event_id).as_bytes());
         let stream = XxHash3_64::oneshot(event.stream_id.as_bytes());
-        let content = XxHash3_64::oneshot_with_seed(stream ^ event.version, &event.data);
         self.ids.add(Entry { key: id, value: content, place: number })?;
         if follows_removal {
             self.versions.add(Entry { key: stream, value: event.version, place: AFTER_REMOVAL })?;
@@ -99,32 +102,37 @@ impl Survey {
     pub fn finish(mut self) -> io::Result<Surveyed> {
         let result = &mut self.result;
         let place_of = self.place_of;
-        // A file may repeat a line, which is then stored once. A table has each event once.
-        let skips_repeats = matches!(place_of(0), Place::Line(_));
+        let is_table = matches!(place_of(0), Place::Position(_));
         let mut repeats = HashSet::new();
         self.ids.drain(|entries| {
             let mut contents = HashMap::new();
             for entry in entries {
                 match *contents.entry(entry.key).or_insert((entry.value, entry.place)) {
                     (_, first) if first == entry.place => {}
-                    (content, _) if skips_repeats && content == entry.value => {
-                        repeats.insert(entry.place);
+                    (content, _) if content != entry.value => {
+                        result.findings.add(Finding::ReusedId, place_of(entry.place));
                     }
-                    _ => result.findings.add(Finding::ReusedId, place_of(entry.place)),
+                    _ if is_table => {
+                        result.findings.add(Finding::RepeatedRow, place_of(entry.place))
+                    }
+                    // A file may repeat a line, which is then stored once.
+                    _ => _ = repeats.insert(entry.place),
                 }
             }
         })?;
+        let reach = if is_table { OVERTAKING_POSITIONS_MAX } else { 0 };
         self.versions.drain(|entries| {
-            let mut next_versions = HashMap::new();
+            let mut found = |finding, place| result.findings.add(finding, place_of(place));
+            let mut streams: HashMap<_, StreamVersions> = HashMap::new();
             for entry in entries.filter(|entry| !repeats.contains(&entry.place)) {
-                let next = next_versions.entry(entry.key).or_insert(0);
-                if entry.place == AFTER_REMOVAL {
-                    *next = entry.value.max(*next);
-                } else if let Some(finding) = check_version(next, entry.value) {
-                    result.findings.add(finding, place_of(entry.place));
+                let stream = streams.entry(entry.key).or_default();
+                match entry.place {
+                    AFTER_REMOVAL => stream.skip_to(entry.value),
+                    place => stream.add(entry.value, place, reach, &mut found),
                 }
             }
-            result.streams += next_versions.len() as u64;
+            result.streams += streams.len() as u64;
+            streams.into_values().for_each(|stream| stream.finish(&mut found));
         })?;
         let obstacles = result.findings.counts().filter(|(finding, _)| result.stops_at(*finding));
         result.obstacles = obstacles.map(|(_, events)| events).sum();
@@ -161,19 +169,6 @@ impl Survey {
 /// In place of a place: the versions below that of the entry were removed.
 const AFTER_REMOVAL: i64 = i64::MIN;
 
-/// Checks a version against the next one of its stream, and advances that.
-fn check_version(next: &mut u64, version: u64) -> Option<Finding> {
-    if version == Row::NO_VERSION || version == *next {
-        *next += 1;
-        None
-    } else if version < *next {
-        Some(Finding::VersionOrder)
-    } else {
-        let expected = std::mem::replace(next, version + 1);
-        Some(if expected == 0 { Finding::LateBeginning } else { Finding::VersionGap })
-    }
-}
-
 impl Surveyed {
     /// A line for each finding, and a summary.
     pub fn lines(&self) -> Vec<String> {
@@ -200,7 +195,7 @@ impl Surveyed {
             Finding::ReusedId => !replace_reused_ids,
             Finding::LateBeginning => versions == Versions::Whole && !fill_gaps,
             Finding::VersionGap => versions != Versions::Assigned && !fill_gaps,
-            Finding::VersionOrder | Finding::Unreadable => true,
+            Finding::RepeatedRow | Finding::VersionOrder | Finding::Unreadable => true,
             Finding::EarlierTime
             | Finding::MissingTime
             | Finding::ForeignId
@@ -209,7 +204,8 @@ impl Surveyed {
             | Finding::JsonInString
             | Finding::HexInString
             | Finding::DataNotJson
-            | Finding::LateCommit => false,
+            | Finding::LateCommit
+            | Finding::OvertakenVersion => false,
         }
     }
 }
@@ -227,7 +223,7 @@ mod tests {
     }
 
     fn faulty_rows() -> Vec<Row> {
-        let places = [("a", 0), ("a", 2), ("a", 1), ("late", 4), ("$a", 0), ("b", 0), ("b", 1)];
+        let places = [("a", 0), ("a", 2), ("a", 0), ("late", 4), ("$a", 0), ("b", 0), ("b", 1)];
         let row = |((stream, version), number)| Row::numbered(number, stream, version, 9 - number);
         let mut rows: Vec<_> = places.into_iter().zip(1..).map(row).collect();
         rows[5].event.event_id = rows[0].event.event_id.clone();
@@ -254,6 +250,15 @@ mod tests {
         let problems: Vec<_> = lines.iter().filter(|it| it.starts_with("problem")).collect();
         assert_eq!(problems.len(), 1);
         assert!(problems[0].contains("1 event at position 3"), "{problems:?}");
+    }
+
+    #[test]
+    fn equal_rows_are_a_problem_despite_options() {
+        let row = Row::numbered(1, "a", Row::NO_VERSION, 1);
+        let again = Row { place: Place::Position(2), ..row.clone() };
+        let result = survey(Rules { replace_reused_ids: true, ..Rules::default() }, [row, again]);
+        assert_eq!(result.findings.counts().collect::<Vec<_>>(), [(Finding::RepeatedRow, 1)]);
+        assert_eq!(result.obstacles, 1);
     }
 
     #[test]

@@ -154,3 +154,17 @@ async fn dry_run_shows_what_an_import_stores() {
         assert_has(&error, part);
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn id_replaced_by_older_version_is_recognised() {
+    let (store, _client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    let id = "00000000-0000-4000-8000-000000000001";
+    let (first, reusing) = (line(1, "a", 0, 0, ""), line(1, "b", 0, 1, ""));
+    // Version 0.2.4 added no tag with the original id.
+    let replaced = reusing.replace(id, &reckon_import::ids::replaced_id(id, "b", 0));
+    reckon(node, &Input::new(&format!("{first}{replaced}")).import("--preserve"));
+    let again = Input::new(&format!("{first}{reusing}"));
+    let printed = reckon(node, &again.import("--preserve --replace-reused-ids"));
+    assert_eq!(printed, "0 imported, 2 already stored\n");
+}

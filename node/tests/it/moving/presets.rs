@@ -143,8 +143,11 @@ async fn message_db_keeps_causes_and_utc_times() {
 async fn marten_keeps_tenants_headers_and_tags() {
     let rows = r#"ALTER TABLE mt_events DROP CONSTRAINT mt_events_stream_id_version_key, ALTER stream_id TYPE varchar,
             ADD bdata bytea, ADD headers jsonb, ADD correlation_id varchar, ADD user_name varchar;
-        CREATE TABLE mt_event_tag_student (value text, seq_id bigint);
-        INSERT INTO mt_event_tag_student VALUES ('s1', 1), ('s2', 1);
+        CREATE UNIQUE INDEX ON mt_events (tenant_id, stream_id, version);
+        CREATE TABLE mt_event_tag_student (value text, tenant_id varchar, seq_id bigint);
+        INSERT INTO mt_event_tag_student VALUES ('s1', 'acme', 1), ('s2', 'acme', 1), ('s3', 'other', 1);
+        CREATE TABLE mt_event_tag_term AS TABLE mt_event_tag_student OFFSET 1;
+        CREATE INDEX ON mt_event_tag_term (seq_id);
         INSERT INTO mt_events VALUES
         (1, gen_random_uuid(), 'k', 1, '{"a": 1}', 'enrolled', now(), 'acme', 'App.Enrolled', true, NULL, '{"h": 2}', 'c', 'ann'),
         (2, gen_random_uuid(), 'mt_tombstone', 2, '{}', 'tombstone', now(), 'acme', NULL, false, NULL, NULL, NULL, NULL),
@@ -155,13 +158,43 @@ async fn marten_keeps_tenants_headers_and_tags() {
     assert_eq!(fixture.outline().await, "acme:k@0:enrolled k@0:packed");
     let [json, binary] = &fixture.events().await[..] else { panic!("two events") };
     assert_eq!(json.metadata, r#"{"h": 2, "mt_dotnet_type": "App.Enrolled"}"#);
-    assert_eq!(json.tags, ["student:s1", "student:s2"]);
+    assert_eq!(json.tags, ["student:s1", "student:s2", "term:s2"]);
     assert_eq!(
         (json.correlation_id.as_deref(), json.actor_id.as_deref()),
         (Some("c"), Some("ann"))
     );
     assert_eq!((&binary.data[..], &binary.metadata[..]), (&[0xff, 0][..], &[][..]));
     assert_eq!(binary.data_content_type, "application/octet-stream");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn marten_stream_stays_whole_and_in_order() {
+    let rows = "ALTER TABLE mt_events ALTER stream_id TYPE varchar, ALTER id SET DEFAULT gen_random_uuid();
+        INSERT INTO mt_events (seq_id, stream_id, version, data, type, tenant_id, mt_dotnet_type) VALUES
+        (1, 'k', 3, '{}', 'third', 'acme', NULL),
+        (2, 'other', 1, '{}', 'tombstone', '*DEFAULT*', 'App.Tombstone, App'),
+        (3, 'mt_tombstone', 3, '{}', 'Tombstone', '*DEFAULT*', 'JasperFx.Events.Tombstone, JasperFx.Events'),
+        (4, 'k', 2, '{}', 'second', '*DEFAULT*', NULL),
+        (5, 'k', 1, '{}', 'first', '*DEFAULT*', NULL),
+        (6, 'k', 5, '{}', 'fifth', '*DEFAULT*', NULL),
+        (7, 'k', 4, '{}', 'fourth', '*DEFAULT*', NULL);
+        UPDATE mt_events SET timestamp = timestamptz '2024-01-01Z' + seq_id * interval '1 s'";
+    let Some(fixture) = Fixture::start(&format!("{MARTEN}; {rows}")).await else { return };
+    let overtaken =
+        "3 events, first at position 4: a later version of the stream has a lower position";
+    let dry_run = fixture.run(&["--preset", "marten", "--dry-run"]).await;
+    dry_run.check(0, &[overtaken, "SELECT e.seq_id AS position"]);
+    let finish = ["--preset", "marten", "--fill-gaps", "--finish"];
+    fixture.run(&finish).await.check(0, &[overtaken, "6 imported", "every stream equals"]);
+    fixture.run(&finish).await.check(0, &["0 imported", "every stream equals"]);
+    let expected = "k@0:first k@1:second k@2:third other@0:tombstone k@3:fourth k@4:fifth";
+    assert_eq!(fixture.outline().await, expected);
+    assert_eq!(fixture.events().await[2].metadata, r#"{"tenant_id": "acme"}"#);
+
+    fixture.database.query("UPDATE mt_events SET data = '1' WHERE seq_id = 7").await;
+    let compared = fixture.run(&["--preset", "marten", "--compare"]).await;
+    compared
+        .check(1, &["version 3 in the store and position 7 in the source differ in their data"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

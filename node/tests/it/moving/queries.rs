@@ -95,14 +95,56 @@ async fn values_arrive_exactly() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn table_without_positions_keeps_its_versions_in_order() {
     let table = "CREATE TABLE log (stream text, version int, type text, time timestamptz); INSERT INTO log VALUES
-        ('a', 1, 'Second', '2024-01-01Z'), ('b', 0, 'Between', '2024-01-02Z'), ('a', 0, 'First', '2024-01-03Z')";
+        ('a', 1, 'Second', '2024-01-01Z'), ('b', 0, 'Between', '2024-01-02Z'), ('a', 0, 'First', '2024-01-03Z'),
+        ('c', 0, 'Undated', NULL), ('c', 1, 'Dated', '2024-01-04Z')";
     let Some(fixture) = Fixture::start(table).await else { return };
     fixture
         .run(&["--query", "TABLE log", "--follow"])
         .await
         .check(2, &["needs a query with the column `position`"]);
+    fixture.run(&["--query", "TABLE log", "--finish"]).await.check(0, &["5 events compared"]);
+    assert_eq!(fixture.outline().await, "c@0:Undated b@0:Between a@0:First a@1:Second c@1:Dated");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn times_order_rows_only_without_doubt() {
+    let table = "CREATE TABLE log (stream text, type text, time text); INSERT INTO log VALUES
+        ('a', 'Second', '2024-01-01T09:00:00Z'), ('a', 'First', '2024-01-01T10:00:00+02:00'),
+        ('b', 'Other', '2024-01-01T09:00:00Z')";
+    let Some(fixture) = Fixture::start(table).await else { return };
+    for (time, expected) in [
+        ("'2024-01-01T11:00:00+02:00'", "two rows of stream `a` have the same time"),
+        ("NULL", "a row has no time"),
+    ] {
+        let query = format!("TABLE log UNION ALL VALUES ('a', 'Unknown', {time})");
+        fixture.run(&["--query", &query, "--dry-run"]).await.check(1, &[expected]);
+    }
     fixture.run(&["--query", "TABLE log", "--finish"]).await.check(0, &["3 events compared"]);
-    assert_eq!(fixture.outline().await, "b@0:Between a@0:First a@1:Second");
+    assert_eq!(fixture.outline().await, "a@0:First a@1:Second b@0:Other");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn renumbering_keeps_rows_and_both_times() {
+    let table =
+        "CREATE TABLE log (position int, stream text, version int, type text, time timestamptz,
+        occurred_at timestamptz); INSERT INTO log VALUES (1, 'a', 1, 'T', '2024-01-03Z', NULL),
+        (2, 'a', 1, 'T', '2024-01-03Z', NULL), (3, 'a', 1, 'T', '2024-01-01Z', '2023-01-01Z')";
+    let Some(fixture) = Fixture::start(table).await else { return };
+    let finish = ["--query", "TABLE log", "--renumber", "--finish"];
+    fixture.run(&finish).await.check(0, &["3 events compared"]);
+    assert_eq!(fixture.events().await[2].tags, [format!("imported_time_us:{NEW_YEAR_US}")]);
+    fixture.database.query("UPDATE log SET time = '2024-01-02Z' WHERE position = 3").await;
+    fixture.run(&finish).await.check(1, &["differ in their time"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn placeholder_stands_for_one_row() {
+    let table = "CREATE TABLE log (position int, id text, stream text, type text, time timestamptz);
+        INSERT INTO log VALUES (1, 'e', 'a', '', '2024-01-01Z'), (2, 'e', 'a', 'Valid', '2024-01-02Z')";
+    let Some(fixture) = Fixture::start(table).await else { return };
+    let finish = ["--query", "TABLE log", "--skip-unstorable", "--replace-reused-ids", "--finish"];
+    fixture.run(&finish).await.check(0, &["1 event compared and equal, 1 not copied"]);
+    assert_eq!(fixture.outline().await, "a@0:SkippedAtImport a@1:Valid");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

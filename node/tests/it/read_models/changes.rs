@@ -86,3 +86,35 @@ async fn erasures_on_many_pages_arrive_once() {
         assert_eq!(read(&client, &mut reader).await, ["erased"; 12]);
     }
 }
+
+#[tokio::test]
+async fn imported_events_of_one_time_have_checkpoints() {
+    let store = Store::start(1);
+    let (client, node) = (store.connect(), &store.nodes[store.at_newest_level().await]);
+    let imported = |version: u64| v1::Event {
+        event_id: reckon_api::foreign_event_id(&version.to_string()).to_string(),
+        stream_id: "old".to_owned(),
+        version,
+        event_type: "Old".to_owned(),
+        epoch_us: 1,
+        ..v1::Event::default()
+    };
+    for first in [0, 1_000, 2_000] {
+        let events = (first..first + 1_000).map(imported).collect();
+        client
+            .import(v1::ImportRequest { events, preserve: true, ..Default::default() })
+            .await
+            .unwrap();
+    }
+    run(node, "subscription create model --all");
+    let request =
+        v1::FollowChangesRequest { subscription: Some("model".into()), ..Default::default() };
+    let mut call = client.follow_changes(request);
+    let first_checkpoint = loop {
+        let (Changed::Opened(batch) | Changed::Batch(batch)) = call.next().await.unwrap().unwrap();
+        if batch.next_position > 0 {
+            break batch.next_position;
+        }
+    };
+    assert!(first_checkpoint < 3_000, "{first_checkpoint}");
+}

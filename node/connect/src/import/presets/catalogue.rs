@@ -8,7 +8,11 @@ use super::super::session::Session;
 /// Partitions are read through their parent.
 const TABLES: &str = "\
     SELECT quote_ident(n.nspname), c.relname::text, quote_ident(n.nspname) || '.' || quote_ident(c.relname), \
-        ARRAY(SELECT attname::text FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped) \
+        ARRAY(SELECT attname::text FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped), \
+        ARRAY(SELECT CASE WHEN indisunique THEN '!' ELSE '' END || (SELECT string_agg(attname, ',' ORDER BY place) \
+            FROM unnest(indkey) WITH ORDINALITY key (number, place) \
+            JOIN pg_attribute ON attrelid = c.oid AND attnum = number) \
+            FROM pg_index WHERE indrelid = c.oid AND indpred IS NULL AND indexprs IS NULL) \
     FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace \
     WHERE CASE WHEN $1 IS NULL \
         THEN c.relkind IN ('r', 'p') AND NOT c.relispartition AND c.relname LIKE ANY ($2) \
@@ -31,11 +35,22 @@ pub struct FoundTable {
     /// Schema and name, quoted for SQL.
     pub path: String,
     columns: Vec<String>,
+    /// The columns of each index, with commas between them. That of a unique one begins with `!`.
+    indexes: Vec<String>,
 }
 
 impl FoundTable {
     pub fn has(&self, column: &str) -> bool {
         self.columns.iter().any(|name| name == column)
+    }
+
+    pub fn has_index_on(&self, column: &str) -> bool {
+        self.indexes.iter().any(|it| it.trim_start_matches('!').split(',').next() == Some(column))
+    }
+
+    /// The columns of each unique index.
+    pub fn unique_keys(&self) -> impl Iterator<Item = Vec<&str>> {
+        self.indexes.iter().filter_map(|it| Some(it.strip_prefix('!')?.split(',').collect()))
     }
 
     fn fits(&self, layout: &Layout) -> bool {
@@ -91,6 +106,7 @@ pub async fn list_tables(
             name: row.try_get(1)?,
             path: row.try_get(2)?,
             columns: row.try_get(3)?,
+            indexes: row.try_get(4)?,
         })
     };
     rows.iter().map(convert).collect()

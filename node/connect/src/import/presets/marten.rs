@@ -13,28 +13,37 @@ pub const LAYOUT: Layout = Layout {
 
 const TAG_TABLE_PREFIX: &str = "mt_event_tag_";
 
-/// Marten writes these rows for the sequence numbers of failed transactions.
-const IS_TOMBSTONE: &str = "(e.type = 'tombstone' AND e.data = '{}')";
+/// Marten writes such events for the sequence numbers of failed transactions.
+const TOMBSTONE_CLASS: &str = "^(Marten|JasperFx)[.][A-Za-z.]*Tombstone(,|$)";
+
+const TENANT: &str = "nullif(e.tenant_id, '*DEFAULT*')";
 
 pub async fn select(session: &Session, table: &FoundTable) -> Result<Selection, MoveError> {
     let optional = |column, value: &str, otherwise: &str| {
         if table.has(column) { value.to_owned() } else { otherwise.to_owned() }
     };
-    let stream = optional(
-        "tenant_id",
-        "coalesce(nullif(e.tenant_id, '*DEFAULT*') || ':', '') || e.stream_id::text",
-        "e.stream_id",
-    );
+    // Without conjoined tenancy, the events of one stream can have different tenants.
+    let shares_streams = table.unique_keys().any(|key| {
+        key.contains(&"stream_id") && key.contains(&"version") && !key.contains(&"tenant_id")
+    });
+    let tenant = optional("tenant_id", TENANT, "NULL::text");
+    let (stream, tenant) = if shares_streams {
+        ("e.stream_id".to_owned(), tenant)
+    } else {
+        (format!("coalesce({tenant} || ':', '') || e.stream_id::text"), "NULL::text".to_owned())
+    };
     let data = optional("bdata", "coalesce(e.bdata, convert_to(e.data::text, 'UTF8'))", "e.data");
     let headers = optional(
         "headers",
         "CASE WHEN jsonb_typeof(e.headers) = 'object' THEN e.headers ELSE '{}' END",
         "'{}'::jsonb",
     );
-    let class = optional(
-        "mt_dotnet_type",
-        "jsonb_strip_nulls(jsonb_build_object('mt_dotnet_type', e.mt_dotnet_type))",
-        "'{}'::jsonb",
+    let class = optional("mt_dotnet_type", "e.mt_dotnet_type", "NULL::text");
+    let own = format!(
+        "jsonb_strip_nulls(jsonb_build_object('mt_dotnet_type', {class}, 'tenant_id', {tenant}))"
+    );
+    let is_tombstone = format!(
+        "(coalesce({class} ~ '{TOMBSTONE_CLASS}', e.type = 'tombstone') AND e.data = '{{}}')"
     );
     let correlation = optional("correlation_id", "e.correlation_id", "NULL::text");
     let cause = optional("causation_id", "e.causation_id", "NULL::text");
@@ -48,24 +57,18 @@ pub async fn select(session: &Session, table: &FoundTable) -> Result<Selection, 
     let tag_tables = list_tables(session, None, &["mt\\_event\\_tag\\_%"]).await?;
     for (number, tag_table) in tag_tables.iter().filter(|it| it.schema == table.schema).enumerate()
     {
-        let name = escape(tag_table.name.trim_start_matches(TAG_TABLE_PREFIX));
-        // These tables have no index that begins with `seq_id`, so a subquery for each row would read all of them.
-        joins = format!(
-            "{joins} LEFT JOIN (SELECT seq_id, array_agg(E'{name}:' || value::text) AS tags FROM {} GROUP BY seq_id) \
-             t{number} USING (seq_id)",
-            tag_table.path
-        );
+        joins += &join_tags(tag_table, number);
         tags = format!("{tags} || t{number}.tags");
     }
     let path = &table.path;
     let query = format!(
         "SELECT e.seq_id AS position, {stream} AS stream, e.version, e.type, e.id, e.timestamp AS time,
-            {data} AS data, nullif({headers} || {class}, '{{}}') AS metadata, {tags} AS tags,
+            {data} AS data, nullif({headers} || {own}, '{{}}') AS metadata, {tags} AS tags,
             {correlation} AS correlation_id, {cause} AS causation_id, {actor} AS actor_id
-        FROM {path} e{joins} WHERE NOT {IS_TOMBSTONE}"
+        FROM {path} e{joins} WHERE NOT {is_tombstone}"
     );
     let kinds = [
-        (IS_TOMBSTONE.to_owned(), "tombstones of failed transactions, which are not copied"),
+        (is_tombstone, "tombstones of failed transactions, which are not copied"),
         (
             optional("is_archived", "e.is_archived", "false"),
             "archived events, which become ordinary ones",
@@ -84,4 +87,19 @@ pub async fn select(session: &Session, table: &FoundTable) -> Result<Selection, 
         texts.collect::<Vec<_>>().join(", ")
     );
     Ok(Selection { query, first_version: Some(1), remarks: vec![remark], ..Selection::default() })
+}
+
+/// Joins the tags of a table as `t{number}.tags`.
+fn join_tags(table: &FoundTable, number: usize) -> String {
+    let name = escape(table.name.trim_start_matches(TAG_TABLE_PREFIX));
+    let tags = format!("array_agg(E'{name}:' || value::text) AS tags FROM {}", table.path);
+    // With a sequence for each tenant, numbers repeat.
+    let key = if table.has("tenant_id") { "seq_id, tenant_id" } else { "seq_id" };
+    let event = format!("(e.{})", key.replace(", ", ", e."));
+    if table.has_index_on("seq_id") {
+        format!(" LEFT JOIN LATERAL (SELECT {tags} WHERE ({key}) = {event}) t{number} ON true")
+    } else {
+        // Marten creates no such index. A subquery for each row would then read the whole table.
+        format!(" LEFT JOIN (SELECT {key}, {tags} GROUP BY {key}) t{number} USING ({key})")
+    }
 }

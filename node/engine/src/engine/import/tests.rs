@@ -169,6 +169,33 @@ fn subscription_ends_preservation_only_below_its_level() {
 }
 
 #[test]
+fn deleted_journal_does_not_end_preservation() {
+    use crate::engine::subscriptions::{Advance, Dropped, SubscriptionTarget};
+    let engine = empty_store();
+    apply(&engine, &Command::RaiseLevel(FeatureLevel::MOVES));
+    import(&engine, Preserve, &[event(1, "a", 0, 10)]);
+    let create = SubscriptionCommand::Create { name: "s".to_owned(), definition: "all".into() };
+    let Outcome::Subscription { state, .. } = apply(&engine, &Command::Subscription(create)) else {
+        panic!("no subscription")
+    };
+    let target = SubscriptionTarget { name: "s".to_owned(), id: state.id };
+    let advance = Advance {
+        target: target.clone(),
+        generation: state.generation,
+        term: 1,
+        progress: None,
+        parked: Vec::new(),
+        dropped: vec![Dropped { first_position: 0, last_position: 0, events: 1 }],
+        replayed: std::collections::BTreeSet::new(),
+    };
+    let advances = vec![advance];
+    apply(&engine, &Command::Subscription(SubscriptionCommand::Advance { advances }));
+    apply(&engine, &Command::Subscription(SubscriptionCommand::Delete { target }));
+    assert_eq!(import(&engine, Preserve, &[event(2, "a", 1, 20)]), counted(1, 0));
+    assert_eq!(StateReader::new(engine).preserved_end(), 6);
+}
+
+#[test]
 fn fuzzed_imports_are_refused_or_applied() {
     let events = vec![event(1, "a", 5, 10), event(2, "b", 0, 10), event(3, "a", 6, 300)];
     let valid = Command::Import(ImportCommand { mode: Preserve, events }).encode();

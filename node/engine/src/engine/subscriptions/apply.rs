@@ -285,7 +285,7 @@ impl Engine {
     }
 
     /// A read model can fill while a history is imported, so its subscription must not end that import.
-    fn journals_between_imports(&self) -> bool {
+    pub(in crate::engine) fn journals_between_imports(&self) -> bool {
         self.level() >= FeatureLevel::MOVES && self.accepts_preserved()
     }
 

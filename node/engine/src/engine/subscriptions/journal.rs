@@ -36,6 +36,10 @@ pub fn journal_stream(name: &str) -> String {
     format!("{JOURNAL_PREFIX}{name}")
 }
 
+pub(in crate::engine) fn is_journal(stream_id: &str) -> bool {
+    stream_id.starts_with(JOURNAL_PREFIX)
+}
+
 /// Where and when the next system event about a subscription is written.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct JournalPlace {

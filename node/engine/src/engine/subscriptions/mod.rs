@@ -29,8 +29,8 @@ pub use command::{
     Advance, Dropped, Parked, SubscriptionCommand, SubscriptionTarget, Unpark, UnparkedEntry,
 };
 pub use erasures::{AppliedErasures, ReaderErasures};
-pub(super) use journal::SUBSCRIPTION_NOTICE_TYPES;
 pub use journal::{JournalEntry, SUBSCRIPTIONS_STREAM, SubscriptionNotice, journal_stream};
+pub(super) use journal::{SUBSCRIPTION_NOTICE_TYPES, is_journal};
 pub use state::{HeldKeys, Pending, Progress, SubscriptionState};
 pub use version_set::VersionSet;
 

@@ -76,8 +76,10 @@ impl EventQueue {
             self.events.push_back(event);
         }
         let read_to = self.source.next_position();
+        // Any number of imported events can have one time.
+        let is_imported_run = between.is_none() && read_to <= reader.preserved_end();
         self.open.take_if(|(position, _)| {
-            page.caught_up || read_to - *position >= APPEND_EVENTS_MAX as u64
+            page.caught_up || is_imported_run || read_to - *position >= APPEND_EVENTS_MAX as u64
         });
         let between = if self.open.is_none() { Some(read_to) } else { between };
         let position = between.unwrap_or(read_to);

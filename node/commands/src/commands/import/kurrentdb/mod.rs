@@ -129,7 +129,7 @@ impl Copy<'_> {
         self.with_acl.extend(with_acl.map(|it| it.event.stream_id.clone()));
         let client = self.client;
         let stored =
-            self.loader.store_with(rows, async |(row, error)| mend(client, row, error).await);
+            self.loader.store_with(rows, async |(row, error)| Ok(mend(client, row, error).await?));
         stored.await.map_err(|ImportError { row, stop, hint, .. }| Failure::Move {
             event: row,
             source: Box::new(Failure::of_stop(stop, hint)),
