@@ -123,12 +123,13 @@ fn documented_paths_exist() {
 }
 
 #[test]
-fn readme_lists_every_page() {
-    let readme = read(Path::new("README.md"));
-    let listed = links(&readme);
-    for page in pages().iter().skip(1) {
-        let name = page.to_str().unwrap();
-        assert!(listed.contains(&name), "README.md does not list {name}");
+fn index_lists_every_page() {
+    let index = Path::new("node/docs/index.md");
+    let resolve = |path: &Path| root().join(path).canonicalize().ok();
+    let text = read(index);
+    let listed: Vec<_> = links(&text).iter().map(|it| resolve(&index.with_file_name(it))).collect();
+    for page in pages().iter().skip(1).filter(|page| *page != index) {
+        assert!(listed.contains(&resolve(page)), "the index does not list {}", page.display());
     }
 }
 
