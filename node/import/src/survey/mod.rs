@@ -113,7 +113,7 @@ impl Survey {
                         result.findings.add(Finding::ReusedId, place_of(entry.place));
                     }
                     _ if is_table => {
-                        result.findings.add(Finding::RepeatedRow, place_of(entry.place))
+                        result.findings.add(Finding::RepeatedRow, place_of(entry.place));
                     }
                     // A file may repeat a line, which is then stored once.
                     _ => _ = repeats.insert(entry.place),
@@ -132,7 +132,9 @@ impl Survey {
                 }
             }
             result.streams += streams.len() as u64;
-            streams.into_values().for_each(|stream| stream.finish(&mut found));
+            for stream in streams.into_values() {
+                stream.finish(&mut found);
+            }
         })?;
         let obstacles = result.findings.counts().filter(|(finding, _)| result.stops_at(*finding));
         result.obstacles = obstacles.map(|(_, events)| events).sum();
