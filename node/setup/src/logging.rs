@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal as _};
 
 use reckon_api::log_levels;
-use reckon_security::secrets::Hiding;
+use reckon_security::secrets::{Hiding, hide};
 use reckon_telemetry::{LogExport, log_level};
 use tracing_subscriber::filter::{LevelFilter, ParseError};
 use tracing_subscriber::layer::SubscriberExt as _;
@@ -13,7 +13,8 @@ use tracing_subscriber::{EnvFilter, Layer as _, fmt, reload};
 use crate::config::{LogFormat, LoggingConfig};
 
 /// Libraries that log details at `info`. A setting for the same library in `logging.level` overrides this one.
-const QUIET: &str = "openraft=warn,opentelemetry=warn,hickory_resolver=warn,hickory_net=warn,hickory_proto=warn,h2=info,h2::proto::ping_pong=error,hyper=info,tower=info";
+/// openraft logs an error for each call that arrives after a clean stop. The member itself logs a real failure.
+const QUIET: &str = "openraft=warn,openraft::raft::raft_inner=off,openraft::raft::stream_append=off,opentelemetry=warn,hickory_resolver=warn,hickory_net=warn,hickory_proto=warn,h2=info,h2::proto::ping_pong=error,hyper=info,tower=info";
 
 /// The name under which `logging.level` addresses all crates of the node.
 const NODE: &str = "reckon_node";
@@ -64,7 +65,7 @@ pub fn init(config: &LoggingConfig) -> Result<(), LoggingError> {
         LogFormat::Text => lines.boxed(),
         LogFormat::Json => lines.json().flatten_event(true).boxed(),
     };
-    let subscriber = tracing_subscriber::registry().with(levels).with(lines).with(LogExport);
+    let subscriber = tracing_subscriber::registry().with(levels).with(lines).with(LogExport(hide));
     subscriber.try_init().map_err(|_| LoggingError::Again)?;
     let apply = move |level: &str| {
         let new = filter(level).map_err(|error| error.to_string())?;

@@ -2,7 +2,7 @@
 
 use std::io::{self, IsTerminal as _};
 
-use reckon_security::secrets::Hiding;
+use reckon_security::secrets::{Hiding, hide};
 use reckon_telemetry::LogExport;
 use tracing::Level;
 use tracing_subscriber::filter::Targets;
@@ -25,5 +25,6 @@ pub fn init(is_json: bool, level: Level) {
         // h2 warns of the answer to a ping of `KeepAlive` if it arrives in two pieces.
         .with_target("h2::proto::ping_pong", Level::ERROR);
     // Fails only if logging is initialised already.
-    let _ = tracing_subscriber::registry().with(levels).with(lines).with(LogExport).try_init();
+    let _ =
+        tracing_subscriber::registry().with(levels).with(lines).with(LogExport(hide)).try_init();
 }

@@ -6,8 +6,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use opentelemetry::KeyValue;
+use opentelemetry::logs::{Logger as _, LoggerProvider as _};
 use opentelemetry::trace::TracerProvider as _;
-use opentelemetry_appender_tracing::layer::OpenTelemetryTracingBridge;
 use opentelemetry_otlp::{
     LogExporter, SpanExporter, WithExportConfig as _, WithHttpConfig as _, WithTonicConfig as _,
 };
@@ -20,9 +20,9 @@ use tonic::metadata::MetadataMap;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::Layer;
 use tracing_subscriber::layer::Context;
-use tracing_subscriber::registry::LookupSpan;
 
 use crate::destination::{Destination, Otlp, Protocol, Signal};
+use crate::log_record::{self, Hide};
 use crate::variables;
 
 /// How long each exporter may take for its last batch.
@@ -52,7 +52,7 @@ pub(crate) struct Traces {
 
 struct Logs {
     provider: SdkLoggerProvider,
-    bridge: OpenTelemetryTracingBridge<SdkLoggerProvider, SdkLogger>,
+    logger: SdkLogger,
 }
 
 /// Builds an exporter. Their builders have no common trait.
@@ -144,7 +144,7 @@ fn build(
     let logs = logs.map(|exporter| {
         let builder = SdkLoggerProvider::builder().with_resource(resource(identity));
         let provider = builder.with_batch_exporter(exporter).build();
-        Logs { bridge: OpenTelemetryTracingBridge::new(&provider), provider }
+        Logs { logger: provider.logger(""), provider }
     });
     Ok((traces, logs))
 }
@@ -169,12 +169,12 @@ fn resource(identity: &Identity) -> Resource {
         .build()
 }
 
-/// The layer that exports log lines.
+/// The layer that exports log lines, without the secrets that its function hides.
 #[derive(Debug)]
-pub struct LogExport;
+pub struct LogExport(pub Hide);
 
-impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LogExport {
-    fn on_event(&self, event: &Event<'_>, context: Context<'_, S>) {
+impl<S: Subscriber> Layer<S> for LogExport {
+    fn on_event(&self, event: &Event<'_>, _: Context<'_, S>) {
         // The export uses the other libraries, so each of their lines could cause the next one.
         let target = event.metadata().target();
         if !target.starts_with("reckon") && !target.starts_with("openraft") {
@@ -182,7 +182,9 @@ impl<S: Subscriber + for<'a> LookupSpan<'a>> Layer<S> for LogExport {
         }
         let logs = LOGS.read().clone();
         if let Some(logs) = logs {
-            logs.bridge.on_event(event, context);
+            let mut record = logs.logger.create_log_record();
+            log_record::fill(&mut record, event, self.0);
+            logs.logger.emit(record);
         }
     }
 }

@@ -6,10 +6,12 @@
 mod destination;
 mod export;
 pub mod log_level;
+mod log_record;
 mod span;
 mod transport;
 mod variables;
 
 pub use destination::{Otlp, Protocol};
 pub use export::{Identity, LogExport, configure, finish};
+pub use log_record::Hide;
 pub use span::{Span, SpanKind};

@@ -184,3 +184,23 @@ async fn file_changes_collector_and_level_while_running() {
     wait_for_line("DEBUG").await;
     assert!(reckon(node, &["log-level", "--reset"]).contains("reckon_node::raft=debug"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn exported_logs_have_no_secrets() {
+    let collector = Arc::new(Collector::default());
+    let mut store = Store::prepare(1, 1, &[]);
+    let file = store.nodes[0].data.with_extension("yaml");
+    let node = &mut store.nodes[0];
+    node.set(&format!("monitoring.file={}", file.display()));
+    node.set_variable("OTEL_EXPORTER_OTLP_ENDPOINT", &collector.serve_http().await);
+    node.set_variable("OTEL_EXPORTER_OTLP_PROTOCOL", "http/protobuf");
+    node.set_variable("OTEL_BLRP_SCHEDULE_DELAY", "50");
+    node.start();
+    store.ready().await;
+    std::fs::write(&file, "logLevel: https://ann:letmein@a.test").unwrap();
+    let logs = eventually("the refusal of the level arrives", || async {
+        Some(collector.logs.lock().clone()).filter(|logs| logs.contains("@a.test"))
+    })
+    .await;
+    assert!(logs.contains("https://ann:<hidden>@a.test") && !logs.contains("letmein"), "{logs}");
+}
