@@ -133,7 +133,9 @@ pub enum BackupError {
         known: FeatureLevel,
     },
     /// The backup has a format version that this version does not support.
-    #[error("{object} has format version {found}, must be {known}")]
+    #[error(
+        "{object} has format version {found}, must be {known}: restore it with a newer version"
+    )]
     Version {
         /// The object.
         object: String,

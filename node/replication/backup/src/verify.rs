@@ -41,8 +41,10 @@ pub async fn verify(
     }
     let objects: Vec<File> = selection.backup.objects().cloned().collect();
     verify_files(folder, &objects, thoroughness, job).await?;
+    // A restore also refuses intact files if the checkpoint is unusable, or needs other ones.
+    job.begin_phase(Phase::Verifying, selection.backup.checkpoint.bytes);
+    let checkpoint = fetch_checkpoint(folder, &selection.backup, job).await?;
     if !selection.increments.is_empty() {
-        let checkpoint = fetch_checkpoint(folder, &selection.backup, job).await?;
         job.begin_phase(Phase::Verifying, selection.bytes() - selection.backup.bytes());
         selection.add_increments(folder, checkpoint, Files::Verify(thoroughness), job).await?;
     }

@@ -108,12 +108,20 @@ async fn backup_repairs_what_a_verification_found() {
     assert!(reckon(node, &prune).contains(&first));
 }
 
-/// Replaces the only backup by one with this feature level.
-fn set_feature_level(target: &BackupFolder, level: FeatureLevel) {
+/// Changes the only manifest, and gives it the name that fits its new content.
+fn replace_manifest(target: &BackupFolder, change: impl FnOnce(&mut Manifest)) {
     let path = target.manifests().remove(0);
     let id = path.file_stem().expect("an id").to_string_lossy().into_owned();
     let written = fs::read(&path).expect("a manifest");
     let mut manifest = Manifest::decode(&id, &written).expect("a manifest");
+    change(&mut manifest);
+    let (id, object) = manifest.encode();
+    fs::write(path.with_file_name(format!("{id}.json")), object).expect("the changed manifest");
+    fs::remove_file(&path).expect("the manifest is removed");
+}
+
+/// Replaces the checkpoint of a manifest by one with this feature level.
+fn set_feature_level(target: &BackupFolder, manifest: &mut Manifest, level: FeatureLevel) {
     let files = target.store_folder().join("files");
     let written = fs::read(files.join(&manifest.checkpoint.digest)).expect("a checkpoint");
     let checkpoint = Checkpoint::decode(&Bytes::from(written)).expect("a checkpoint");
@@ -123,9 +131,6 @@ fn set_feature_level(target: &BackupFolder, level: FeatureLevel) {
     manifest.checkpoint.digest = digest::hex(&digest::of(&newer));
     manifest.checkpoint.bytes = newer.len() as u64;
     fs::write(files.join(&manifest.checkpoint.digest), newer).expect("the newer checkpoint");
-    let (id, object) = manifest.encode();
-    fs::write(path.with_file_name(format!("{id}.json")), object).expect("the newer manifest");
-    fs::remove_file(&path).expect("the manifest is removed");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -134,7 +139,9 @@ async fn backup_of_newer_feature_level_is_refused() {
     let store = store_with_event().await;
     back_up(&store.nodes[0], &target.url()).await.expect("a backup");
     let (known, needed) = (FeatureLevel::NEWEST, FeatureLevel::NEWEST.next());
-    set_feature_level(&target, needed);
+    replace_manifest(&target, |manifest| set_feature_level(&target, manifest, needed));
+    let unverified = verify(&store.nodes[0], &target.url(), "").await.expect_err("too new");
+    assert_eq!(Reason::of(&unverified), Some(Reason::FeatureLevel), "{unverified}");
 
     let mut new = empty_nodes(&FREQUENT_SEALS);
     start_founder(&mut new).await;
@@ -143,6 +150,22 @@ async fn backup_of_newer_feature_level_is_refused() {
     let values = refused.get_details_error_info().expect("values").metadata;
     assert_eq!((&values["needed"], &values["known"]), (&needed.to_string(), &known.to_string()));
     assert!(is_empty(&new.nodes[0]).await);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn intact_but_unusable_manifest_fails_verification() {
+    let store = store_with_event().await;
+    let lose_files: fn(&mut Manifest) = |manifest| manifest.files.clear();
+    let raise_format: fn(&mut Manifest) = |manifest| manifest.format_version += 1;
+    for (change, reason) in
+        [(lose_files, Reason::BackupDamaged), (raise_format, Reason::BackupFailed)]
+    {
+        let target = BackupFolder::new();
+        back_up(&store.nodes[0], &target.url()).await.expect("a backup");
+        replace_manifest(&target, change);
+        let refused = verify(&store.nodes[0], &target.url(), "").await.expect_err("unusable");
+        assert_eq!(Reason::of(&refused), Some(reason), "{refused}");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -73,9 +73,10 @@ pub(super) fn job_error_status(error: &BackupError) -> Status {
             [("field", "cluster_id".to_owned()), ("known", cluster_ids.join(","))],
         ),
         BackupError::NotFound(_) => Reason::BackupNotFound.plain(message),
-        BackupError::Damaged { object, .. } | BackupError::Version { object, .. } => {
+        BackupError::Damaged { object, .. } => {
             Reason::BackupDamaged.status(message, [("object", object)])
         }
+        BackupError::Version { .. } => Reason::BackupFailed.status(message, [LASTING]),
         BackupError::Level { needed, known, .. } => Reason::FeatureLevel
             .status(message, [("needed", needed.to_string()), ("known", known.to_string())]),
         BackupError::Foreign { owner, own, .. } => {
