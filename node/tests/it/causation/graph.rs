@@ -2,7 +2,7 @@
 
 use reckon_api::v1;
 use reckon_api::v1::graph_request::Start;
-use reckon_testkit::{NodeProcess, Store};
+use reckon_testkit::{NodeProcess, QUICK_RECLAIM, Store, eventually, read_all, reckon};
 use tonic::Status;
 
 use super::calls::{append, causation, event, id};
@@ -72,4 +72,33 @@ async fn graph_is_returned_as_text_on_request() {
         assert!(answer.text.contains(expected), "{}", answer.text);
         assert_eq!((answer.graph, answer.node_count, answer.edge_count), (None, 2, 1));
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn graph_reports_only_removals_within_its_times() {
+    let store = Store::start_with(1, &[QUICK_RECLAIM]);
+    let node = &store.nodes[store.at_newest_level().await];
+    append(node, "orders", vec![event(1, None)]).await;
+    append(node, "orders", vec![event(2, Some(&id(1)))]).await;
+    let times: Vec<_> = read_all(node).await.unwrap().iter().map(|it| it.epoch_us).collect();
+    assert!(times[0] < times[1]);
+    reckon(node, &["stream", "truncate", "orders", "--before", "1", "--yes"]);
+    let check = async || {
+        for start in [Start::CorrelationId("order-17".to_owned()), Start::EventId(id(2))] {
+            for (since_us, lacks_event) in [(times[0], true), (times[1], false)] {
+                let request = v1::GraphRequest { since_us: Some(since_us), ..Default::default() };
+                let answer = graph(node, start.clone(), request).await.unwrap();
+                assert_eq!(answer.node_count, 1);
+                assert_eq!(answer.removed.is_some() || answer.doubt, lacks_event, "{start:?}");
+            }
+        }
+    };
+    check().await;
+    node.write_checkpoint().await;
+    eventually("the event is reclaimed", || async {
+        let mut files = std::fs::read_dir(node.data.join("runs")).unwrap().flatten();
+        files.find(|file| file.file_name().to_string_lossy().starts_with("traces-"))
+    })
+    .await;
+    check().await;
 }

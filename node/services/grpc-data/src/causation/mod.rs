@@ -9,7 +9,7 @@ use reckon_api::v1;
 use reckon_base::metrics::ReadKind;
 use reckon_data::causation::{Explorer, Start};
 use reckon_engine::engine::{
-    AllRead, LossWatch, Page, ReadError, RecordedEvent, Referrers, StateReader,
+    AllRead, Direction, LossWatch, Page, ReadError, RecordedEvent, Referrers, StateReader,
 };
 use reckon_raft::Member;
 use reckon_requests::admission::Admission;
@@ -158,11 +158,19 @@ impl CausationService {
         let format = wire::graph_format(request.format, request.types_only)?;
         let include_system = request.include_system;
         self.answer(ReadKind::Graph, request.consistency, deadline, move |member| async move {
+            let start_losses = watch_losses();
+            let watch = Arc::clone(&start_losses);
             let begun = admission::read_state(&member, deadline, move |reader| {
+                // This event belongs to the graph regardless of the times.
+                if let Start::Event(id) = &start {
+                    find_event(&reader.with_watch(&watch), id, include_system)?;
+                }
                 let bounds = positions_within(reader, times)?;
                 Ok(Explorer::new(start, bounds, include_system, nodes_max))
             });
-            let (mut explorer, losses) = (begun.await?, watch_losses());
+            let mut explorer = begun.await?;
+            let asked_us = times.since_us.unwrap_or(0)..=times.until_us.unwrap_or(u64::MAX);
+            let losses = LossWatch::new(asked_us, u64::MAX);
             loop {
                 let watch = Arc::clone(&losses);
                 let stepping = admission::read_state(&member, deadline, move |reader| {
@@ -179,7 +187,9 @@ impl CausationService {
             if let Some(id) = event_id.filter(|_| graph.nodes().is_empty()) {
                 return Err(wire::unknown_event(&id));
             }
-            let Gap { removed, doubt } = losses.take().into();
+            let [of_start, of_others] = [start_losses, losses].map(|it| Gap::from(it.take()));
+            let removed = of_start.removed.or(of_others.removed);
+            let doubt = of_start.doubt || of_others.doubt;
             let answer =
                 v1::GraphResponse { doubt, ..wire::graph_response(&graph, format, removed) };
             Ok((answer, graph.nodes().len()))
@@ -251,10 +261,30 @@ fn named_cause(recorded: &RecordedEvent) -> Option<&str> {
 
 /// Returns the first and the last position within the times. If there is none, the first is above the last.
 fn positions_within(reader: &StateReader, times: wire::Times) -> Result<(u64, u64), ReadError> {
-    let first = times.since_us.map_or(Ok(0), |since_us| reader.first_position_at(since_us))?;
+    let first = match times.since_us {
+        None => 0,
+        Some(since_us) => skip_removed_backward(reader, reader.first_position_at(since_us)?)?,
+    };
     let last = match times.until_us {
         None => Some(u64::MAX),
         Some(until_us) => reader.last_position_at(until_us)?,
     };
     Ok(last.map_or((1, 0), |last| (first, last)))
+}
+
+/// The position after the last remaining event below `position`. The reclaimed events in between may be within the times.
+fn skip_removed_backward(reader: &StateReader, position: u64) -> Result<u64, ReadError> {
+    let reader = reader.without_decryption();
+    let mut next = position.checked_sub(1);
+    while let Some(from) = next {
+        let direction = Direction::Backward;
+        let read =
+            AllRead { from, direction, include_system: true, events_max: 1, ..AllRead::default() };
+        let page = reader.read_all(&read)?;
+        if let Some(event) = page.events.first() {
+            return Ok(event.position + 1);
+        }
+        next = page.next;
+    }
+    Ok(0)
 }

@@ -180,7 +180,7 @@ impl StateReader {
             Ok(record_at(layer, location.record_position)?.map(|stored| (stored, location.index)))
         })?;
         let Some((stored, index)) = found else {
-            let any = LossWatch::new(0..=u64::MAX, u64::MAX);
+            let any = LossWatch::new(watch.times.clone(), u64::MAX);
             self.with_watch(&any).find_reclaimed(&AllRead::default(), false)?;
             let missing = any.take();
             if let Some(position) = missing.lost.or(missing.doubt) {
@@ -188,7 +188,9 @@ impl StateReader {
             }
             return Ok(());
         };
-        if stored.first_version >= self.life_start(stored.record.stream_id())? {
+        if watch.times.contains(&stored.epoch_us)
+            && stored.first_version >= self.life_start(stored.record.stream_id())?
+        {
             watch.note(stored.first_position + u64::from(index), true);
         }
         Ok(())
