@@ -71,7 +71,13 @@ impl SystemMemory {
             let limit = files.parse_limit(&text)?;
             return Ok(limit.filter(|&limit| limit < machine_total).map(|limit| (files, limit)));
         }
-        Ok(None)
+        // The root group of a machine has no such file.
+        if self.cgroup == Path::new(CGROUP) {
+            return Ok(None);
+        }
+        let file = self.cgroup.join(GROUP_FILES[0].limit).display().to_string();
+        let why = "node.cgroup_dir is no control group with a memory controller".to_owned();
+        Err(MemoryError::Unreadable { file, why })
     }
 }
 
@@ -136,7 +142,7 @@ struct GroupFiles {
     unwritten: [&'static str; 2],
 }
 
-const GROUP_FILES: [GroupFiles; 2] = [
+const GROUP_FILES: [GroupFiles; 3] = [
     GroupFiles {
         limit: "memory.max",
         usage: "memory.current",
@@ -148,6 +154,14 @@ const GROUP_FILES: [GroupFiles; 2] = [
         limit: "memory/memory.limit_in_bytes",
         usage: "memory/memory.usage_in_bytes",
         stat: "memory/memory.stat",
+        cache: ["total_active_file", "total_inactive_file"],
+        unwritten: ["total_dirty", "total_writeback"],
+    },
+    // The folder of one group in the memory hierarchy of version 1.
+    GroupFiles {
+        limit: "memory.limit_in_bytes",
+        usage: "memory.usage_in_bytes",
+        stat: "memory.stat",
         cache: ["total_active_file", "total_inactive_file"],
         unwritten: ["total_dirty", "total_writeback"],
     },
@@ -291,10 +305,20 @@ mod tests {
     #[test]
     fn machine_memory_is_the_limit_without_container_limit() {
         let machine = Ok(MemoryUsage { used: 750 * KIB, total: 1000 * KIB });
-        assert_eq!(usage(&[]), machine);
         assert_eq!(usage(&[("memory.max", "max\n")]), machine);
         // Version 1 has no word for an absent limit.
         assert_eq!(usage(&[("memory/memory.limit_in_bytes", "9223372036854771712\n")]), machine);
+    }
+
+    #[test]
+    fn folder_of_a_group_has_limit_or_is_error() {
+        let found = usage(&[
+            ("memory.limit_in_bytes", "500000\n"),
+            ("memory.usage_in_bytes", "300000\n"),
+            ("memory.stat", "total_active_file 0\ntotal_inactive_file 0\n"),
+        ]);
+        assert_eq!(found, Ok(MemoryUsage { used: 300_000, total: 500_000 }));
+        assert!(usage(&[]).unwrap_err().to_string().contains("node.cgroup_dir"));
     }
 
     #[test]
