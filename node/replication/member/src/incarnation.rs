@@ -38,7 +38,7 @@ pub async fn settle(
     if settled.is_some() && copied.is_none() && declared == Declared::Nothing {
         return Ok(settled);
     }
-    if member.leads() {
+    if let Some(term) = member.leading_term() {
         let id = u64::from_le_bytes(random(node));
         let last = match declared {
             Declared::Nothing => IncarnationCommand::Begin(id),
@@ -47,7 +47,7 @@ pub async fn settle(
         };
         for command in copied.map(IncarnationCommand::Copied).into_iter().chain([last]) {
             let proposing =
-                member.proposer().propose_removal(Command::Incarnation(command).encode());
+                member.proposer().propose_in_term(Command::Incarnation(command).encode(), term);
             let outcome = timeout(limits::KEY_CALL_TIMEOUT, proposing)
                 .await
                 .or(Err(ProposeError::Unknown))??;

@@ -51,6 +51,21 @@ pub async fn propose(
     } else {
         proposer.propose_removal(command).await?
     };
+    conclude(node, member, outcome)
+}
+
+/// Like [`propose`], for a command that rests on what this node has found in its term as leader.
+pub(super) async fn propose_in_term(
+    node: &Node,
+    member: &Member,
+    command: KeyCommand,
+    term: u64,
+) -> Result<KeyOutcome, KeyError> {
+    let outcome = member.proposer().propose_in_term(Command::Key(command).encode(), term).await?;
+    conclude(node, member, outcome)
+}
+
+fn conclude(node: &Node, member: &Member, outcome: Outcome) -> Result<KeyOutcome, KeyError> {
     // The next append must use the new state.
     node.keys().current(member);
     match outcome {

@@ -7,6 +7,7 @@ use reckon_engine::engine::keys::{KeyCommand, Keys, Rewrapped};
 use reckon_engine::engine::{Command, StateReader};
 use tokio::time::timeout;
 
+use super::commands::propose_in_term;
 use super::reports::Report;
 use super::{KeyError, propose, reports};
 use crate::incarnation::{self, Declared};
@@ -65,6 +66,8 @@ async fn begin_rotation(node: &Node, member: &Member, keys: &Keys) -> Result<(),
 }
 
 async fn use_newest_master(node: &Node, member: &Member) -> Result<MasterKeyId, KeyError> {
+    // In a later term, another leader may have retired this key.
+    let term = member.leading_term().ok_or(ProposeError::NotLeader)?;
     let own = node.environment().keyring.master_keys();
     let newest = node.keys().current(member).newest_master(&own).map(|key| key.id());
     let text = newest.map(|id| id.to_string());
@@ -84,7 +87,7 @@ async fn use_newest_master(node: &Node, member: &Member) -> Result<MasterKeyId, 
         return Err(KeyError::NoCommonMaster(format!("{name} {state}")));
     }
     let id = newest.ok_or_else(|| KeyError::NoCommonMaster("the leader has none".to_owned()))?;
-    if in_time(propose(node, member, KeyCommand::UseMaster(id))).await??.changed {
+    if in_time(propose_in_term(node, member, KeyCommand::UseMaster(id), term)).await??.changed {
         tracing::info!(%id, "the store uses a new master key");
     }
     Ok(id)
