@@ -143,10 +143,11 @@ impl Proposal {
     }
 
     /// Whether this append may share a proposal with the one before it in its stream. If the answer is lost, both are
-    /// sent again. So this one must not be stored if that could make the refused expectation of the other true.
+    /// sent again. So this one must not be stored if that could make the refused expectation of the other true. A
+    /// deletion in between could do that for `NoStream`.
     pub fn can_join(&self, before: &Self) -> bool {
         let keeps_order = match (before.expected, self.expected) {
-            (Expected::Any | Expected::NoStream, _) | (Expected::Exists, Expected::Exists) => true,
+            (Expected::Any, _) | (Expected::Exists, Expected::Exists) => true,
             (Expected::Revision(first), Expected::Revision(next)) => {
                 next == first + before.events.len() as u64
             }
@@ -284,7 +285,7 @@ mod tests {
         };
         for (before, next, joins) in [
             (Any, Any, true),
-            (NoStream, Revision(1), true),
+            (NoStream, Revision(1), false),
             (Exists, Exists, true),
             (Revision(5), Revision(7), true),
             (Exists, Revision(5), false),
