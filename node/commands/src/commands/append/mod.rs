@@ -51,7 +51,7 @@ pub struct Append {
     #[arg(long, value_name = "any|none|exists|N", default_value = "any")]
     expect: Expectation,
 
-    /// The id of the event, a UUID. Appending the same event with the same id again has no effect.
+    /// The id of the event, a UUID. Appending the same event with the same id again has no effect, unless it was removed.
     #[arg(long, value_name = "UUID")]
     id: Option<Uuid>,
 
@@ -79,7 +79,7 @@ pub struct Append {
 
     /// Append many events: JSON lines or a JSON array from a file, or from standard input with -. Each line has `stream`, `type` and
     /// `data`, and optionally the other fields that `read --output json` prints. If the lines have an `event_id`, the
-    /// import can be repeated safely.
+    /// import can be repeated, and appends only the events that are missing or were removed.
     #[arg(
         long,
         short,
