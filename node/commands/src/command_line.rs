@@ -7,10 +7,11 @@ use std::path::Path;
 use clap::error::{ContextKind, ContextValue};
 use clap::{CommandFactory as _, FromArgMatches, Parser};
 use clap_complete::Shell;
+use reckon_program::process::hide_secrets;
 
 use crate::arguments::connection::Connection;
 use crate::commands::Command;
-use crate::failure::{Failure, hide_secrets};
+use crate::failure::Failure;
 use crate::format::Format;
 use crate::help::group_commands;
 use crate::invocation::is_plugin;

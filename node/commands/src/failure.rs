@@ -9,7 +9,7 @@ use reckon_api::Reason;
 use reckon_api::client::{self, Error, OptionsError, Outcome};
 use reckon_import::Stop;
 use reckon_program::credentials::InvalidCredentials;
-use reckon_security::secrets;
+use reckon_program::process::hide_secrets;
 use serde::Serialize;
 use tonic::Code;
 
@@ -279,12 +279,6 @@ impl Failure {
             _ => None,
         }
     }
-}
-
-/// Hides the secrets in a text that may quote the arguments and variables of the process.
-pub fn hide_secrets(text: &str) -> String {
-    let given = std::env::args_os().chain(std::env::vars_os().map(|(_, value)| value));
-    secrets::hide_given(text, given.map(|it| it.to_string_lossy().into_owned()))
 }
 
 fn endpoint_hint() -> &'static str {

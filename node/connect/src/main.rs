@@ -16,6 +16,7 @@ use std::process::ExitCode;
 
 use clap::Parser as _;
 use mimalloc::MiMalloc;
+use reckon_program::process::hide_secrets;
 use tokio::runtime::Builder;
 
 use crate::options::{Command, Options, PostgresOptions, ProcessOptions, StoreOptions};
@@ -25,7 +26,10 @@ static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
     reckon_nss::use_built_in_services();
-    let Options { command, store, process } = Options::parse();
+    let Options { command, store, process } = match Options::try_parse() {
+        Ok(options) => options,
+        Err(error) => return refuse_arguments(&error),
+    };
     reckon_program::logging::init(process.log_json, process.log_level);
     let runtime = |builder: &mut Builder| builder.enable_all().build().expect("a runtime starts");
     match command {
@@ -38,6 +42,17 @@ fn main() -> ExitCode {
     }
 }
 
+#[allow(clippy::print_stderr, reason = "logging is not set up yet")]
+fn refuse_arguments(error: &clap::Error) -> ExitCode {
+    let text = error.to_string();
+    let shown = hide_secrets(&text);
+    if shown == text || !error.use_stderr() {
+        error.exit();
+    }
+    eprint!("{shown}");
+    ExitCode::from(2)
+}
+
 async fn run_sink(
     sink: &PostgresOptions,
     store: &StoreOptions,
@@ -47,7 +62,7 @@ async fn run_sink(
         Ok(()) => ExitCode::SUCCESS,
         #[allow(clippy::print_stderr, reason = "the operator reads this line")]
         Err(problem) => {
-            eprintln!("error: {problem}");
+            eprintln!("error: {}", hide_secrets(&problem.to_string()));
             ExitCode::from(problem.cause.exit_code())
         }
     }

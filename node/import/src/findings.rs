@@ -14,6 +14,7 @@ pub enum Finding {
     EarlierTime,
     FutureTime,
     MissingTime,
+    GuessedTime,
     ForeignId,
     MissingId,
     ReusedId,
@@ -44,6 +45,9 @@ impl Finding {
             }
             Self::MissingTime => {
                 "the time is missing; the event gets that of the one before it, and the tag imported_without_time"
+            }
+            Self::GuessedTime => {
+                "a change of the clocks has repeated or skipped the local time, so the stored time may be an hour late"
             }
             Self::ForeignId => {
                 "the id is no UUID; the event gets its UUIDv5, and keeps the original as imported_id"

@@ -45,6 +45,9 @@ const NAMES: [(Column, &[&str]); 15] = [
     (Column::ContentType, &["content_type", "data_content_type"]),
 ];
 
+/// The index of the last column of the wrapped query. It tells whether a local time of the row names no single instant.
+pub const HAS_GUESSED_TIME: usize = NAMES.len();
+
 const WHOLE_NUMBERS: [Type; 4] = [Type::INT2, Type::INT4, Type::INT8, Type::NUMERIC];
 
 /// The columns that a query has, with their names and types in it.
@@ -108,9 +111,9 @@ impl Columns {
         self.0.get(&column).is_some_and(|(_, kind)| *kind == Type::BYTEA)
     }
 
-    /// The first column whose times need a zone.
-    pub fn find_local_time(&self) -> Option<Column> {
-        [Column::Time, Column::OccurredAt].into_iter().find(|column| {
+    /// The columns whose times need a zone.
+    pub fn local_times(&self) -> impl Iterator<Item = Column> {
+        [Column::Time, Column::OccurredAt].into_iter().filter(|column| {
             self.0.get(column).is_some_and(|(_, kind)| [Type::TIMESTAMP, Type::DATE].contains(kind))
         })
     }
@@ -121,6 +124,7 @@ impl Columns {
         for (column, _) in NAMES {
             values.push(format!("{} AS \"{}\"", self.convert(column, time_zone)?, column.name()));
         }
+        values.push(format!("{} AS has_guessed_time", self.test_local_times(time_zone)));
         if self.has(Column::Position) {
             return Ok(format!("SELECT {} FROM ({query}\n) source", values.join(", ")));
         }
@@ -137,11 +141,29 @@ impl Columns {
         let key = self.ordering().name();
         let others = NAMES[1..].iter().map(|(column, _)| format!("\"{}\"", column.name()));
         Ok(format!(
-            "SELECT CASE WHEN \"{key}\" IS NOT NULL THEN rank() OVER (ORDER BY place) END AS position, {} \
+            "SELECT CASE WHEN \"{key}\" IS NOT NULL THEN rank() OVER (ORDER BY place) END AS position, {}, has_guessed_time \
              FROM (SELECT *, ROW({order}) AS place FROM (SELECT {} FROM ({query}\n) source) converted) placed",
             others.collect::<Vec<_>>().join(", "),
             values[1..].join(", ")
         ))
+    }
+
+    /// True if a change of the clocks has skipped or repeated a local time. Of two instants, PostgreSQL takes the later.
+    fn test_local_times(&self, time_zone: &str) -> String {
+        let zone = in_zone(time_zone);
+        let test = |column| {
+            let local = format!("source.\"{}\"::timestamp", self.0[&column].0);
+            let earlier =
+                |minutes| format!("((({local} {zone}) - interval '{minutes} min') {zone})");
+            format!(
+                " OR {local} <> {} OR {local} IN ({}, {})",
+                earlier(0),
+                earlier(30),
+                earlier(60)
+            )
+        };
+        let tests = self.local_times().filter(|_| !is_utc(time_zone)).map(test);
+        format!("coalesce(false{}, false)", tests.collect::<String>())
     }
 
     fn convert(&self, column: Column, time_zone: &str) -> Result<String, MoveError> {
@@ -164,7 +186,7 @@ impl Columns {
             },
             Column::Time | Column::OccurredAt => match kind {
                 &Type::TIMESTAMP | &Type::DATE => {
-                    format!("({value}::timestamp AT TIME ZONE E'{}')", escape(time_zone))
+                    format!("({value}::timestamp {})", in_zone(time_zone))
                 }
                 _ if *kind == Type::TIMESTAMPTZ => value,
                 _ if is_text(kind) => format!("{value}::text"),
@@ -186,6 +208,18 @@ impl Columns {
             _ => format!("{value}::text"),
         })
     }
+}
+
+pub fn is_utc(time_zone: &str) -> bool {
+    ["UTC", "GMT"].contains(&time_zone.trim_start_matches("Etc/"))
+}
+
+/// Without the colon, PostgreSQL would take a zone such as CET for the abbreviation, which has no summer time.
+fn in_zone(time_zone: &str) -> String {
+    if is_utc(time_zone) {
+        return "AT TIME ZONE 'UTC'".to_owned();
+    }
+    format!("AT TIME ZONE E':{}'", escape(time_zone))
 }
 
 fn is_text(kind: &Type) -> bool {

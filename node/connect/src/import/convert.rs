@@ -8,7 +8,7 @@ use reckon_import::{Finding, Place, Row, RowTime, take_references};
 use serde::de::IgnoredAny;
 use tokio_postgres::types::{FromSql, Type};
 
-use super::columns::{Column, Columns};
+use super::columns::{Column, Columns, HAS_GUESSED_TIME};
 
 /// PostgreSQL counts microseconds from the year 2000.
 const YEAR_2000_US: i64 = 946_684_800_000_000;
@@ -56,6 +56,9 @@ impl Converter {
         }
         let metadata = self.payload(&values, Column::Metadata, &mut findings)?;
         findings.dedup();
+        if record.get(HAS_GUESSED_TIME) {
+            findings.push(Finding::GuessedTime);
+        }
         let time_us = values.time(Column::Time)?;
         // The comparison can then tell both times apart.
         let default_occurrence = time_us.filter(|_| self.columns.has(Column::OccurredAt));

@@ -1,9 +1,11 @@
 //! Copies a table in rounds. A round reads the rows up to a position below which no transaction can still commit.
 
+use std::collections::BTreeSet;
 use std::time::Instant;
 
 use futures::StreamExt as _;
 use reckon_api::{Client, client};
+use reckon_import::comparison::Compared as _;
 use reckon_import::limits::{REQUEST_BYTES, REQUEST_EVENTS_MAX};
 use reckon_import::{Finding, Loader, Mended, Place, Row, Stop, gap_start};
 
@@ -11,9 +13,11 @@ use super::cursor::Cursor;
 use super::error::MoveError;
 use super::options::ImportOptions;
 use super::output::{ProgressLine, print_notice};
+use super::overtaken::restore_order;
 use super::resume::Tail;
 use super::session::Session;
 use super::table::{Records, Table};
+use super::witness::Witness;
 use crate::limits::ROUND_DELAY;
 
 #[derive(Debug)]
@@ -23,6 +27,9 @@ pub struct Copier<'a> {
     pub loader: Loader<'a>,
     /// A second connection, opened for the first gap in a stream.
     lookups: Option<Session>,
+    /// The overtaken rows that it has found. They are stored before the cursor reaches them.
+    looked_up: BTreeSet<Place>,
+    witness: Witness,
     from_position: Option<i64>,
     /// `None`: the store must be asked where the import continues.
     state: Option<(Cursor, Tail)>,
@@ -47,6 +54,8 @@ impl<'a> Copier<'a> {
             options,
             loader: Loader::new(client, options.rules(), print_notice),
             lookups: None,
+            looked_up: BTreeSet::new(),
+            witness: Witness::default(),
             from_position: options.from_position,
             state: None,
             progress: ProgressLine::start(),
@@ -65,6 +74,7 @@ impl<'a> Copier<'a> {
         };
         settle.await;
         table.wait_for_writers().await?;
+        self.witness.renew(self.client, table.stream_prefix()).await?;
         if let Some(last) = last {
             let mut records = table.read_within(&cursor.bounds(), last).await?;
             let mut batch = Batch::read(&mut records, &cursor, &mut tail).await;
@@ -72,19 +82,25 @@ impl<'a> Copier<'a> {
                 let reading = Batch::read(&mut records, &cursor, &mut tail);
                 let (stored, next) = futures::join!(self.store(table, &mut batch.rows), reading);
                 stored?;
+                if self.witness.is_empty() {
+                    self.witness.renew(self.client, table.stream_prefix()).await?;
+                }
                 self.record(&batch, &mut cursor, last);
                 batch = next;
             }
             self.store(table, &mut batch.rows).await?;
             batch.failure.map_or(Ok(()), Err)?;
+            self.witness.renew(self.client, table.stream_prefix()).await?;
             self.from_position = None;
         }
         self.state = Some((cursor, Tail::default()));
         Ok(last)
     }
 
-    /// Marten draws positions before it reads the version of a stream, so a version can overtake the one before it.
-    async fn store(&mut self, table: &Table, rows: &mut [Row]) -> Result<(), MoveError> {
+    /// Stores each [overtaken](super::overtaken) row first, also one of a later batch.
+    async fn store(&mut self, table: &Table, rows: &mut Vec<Row>) -> Result<(), MoveError> {
+        rows.retain(|row| !self.looked_up.remove(&row.place));
+        restore_order(rows);
         let mut find_overtaken = async |row: &Row, error: &client::Error| {
             let Some(first) = gap_start(error, &row.event) else { return Ok(None) };
             let session = match self.lookups.take() {
@@ -93,6 +109,7 @@ impl<'a> Copier<'a> {
             };
             let found = table.find_overtaken(&session, row, first).await?;
             self.lookups = Some(session);
+            self.looked_up.extend(found.iter().map(|row| row.place));
             Ok::<_, MoveError>(found)
         };
         let stored = self.loader.store_with(rows, async |(row, error)| {
@@ -106,6 +123,7 @@ impl<'a> Copier<'a> {
     }
 
     async fn resume(&mut self, table: &Table) -> Result<(Cursor, Tail), MoveError> {
+        self.looked_up.clear();
         let tail = Tail::read(self.client, table).await?;
         if let Some((position, epoch_us)) = tail.last {
             print_notice(&format!("continuing after position {position}"));

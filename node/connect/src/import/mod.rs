@@ -7,10 +7,12 @@ mod cursor;
 mod error;
 mod options;
 mod output;
+mod overtaken;
 mod presets;
 mod resume;
 mod session;
 mod table;
+mod witness;
 mod writers;
 
 use std::process::ExitCode;
@@ -89,6 +91,14 @@ impl Move<'_> {
                 "streams count from {first} in the table, and from 0 in the store"
             ));
         }
+        if self.options.renumber
+            && let Some(position) = table.find_contradicted_version().await?
+        {
+            print_notice(&format!(
+                "the row at position {position} has a lower version than the one before it in its stream; \
+                 --renumber keeps the order of the positions, and not that of the versions"
+            ));
+        }
         if !table.has(Column::Time) {
             print_notice("the rows have no `time`, so the events get that of the move");
         }
@@ -97,12 +107,9 @@ impl Move<'_> {
         }
         match self.options.step() {
             Step::DryRun => {
-                if self.options.preset.is_some() {
-                    let query = selection.query.split_inclusive('\n').map(str::trim_start);
-                    print_notice(&format!(
-                        "the query of the preset is:\n{}",
-                        query.collect::<String>()
-                    ));
+                if self.options.preset.is_some() && selection.is_only_a_query() {
+                    let lines: Vec<_> = selection.query.lines().map(str::trim).collect();
+                    print_notice(&format!("the query of the preset is: {}", lines.join(" ")));
                 }
                 self.survey(&table).await
             }

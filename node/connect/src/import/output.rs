@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal as _, Write as _};
 use std::time::Instant;
 
+use reckon_program::process::hide_secrets;
 use serde::Serialize;
 
 use super::error::MoveError;
@@ -26,7 +27,7 @@ pub fn print_notice(text: &str) {
 }
 
 pub fn print_error(error: &MoveError) {
-    print_labelled("error", &error.message);
+    print_labelled("error", &hide_secrets(&error.message));
     if let Some(hint) = &error.hint {
         print_labelled("hint", hint);
     }

@@ -9,7 +9,7 @@ use reckon_import::limits::OVERTAKING_POSITIONS_MAX;
 use reckon_import::{Place, Row};
 use tokio_postgres::types::Type;
 
-use super::columns::{Column, Columns};
+use super::columns::{Column, Columns, is_utc};
 use super::convert::{Converter, Unreadable, Values};
 use super::error::{Kind, MoveError};
 use super::options::ImportOptions;
@@ -82,6 +82,20 @@ impl Table {
         // The import reports an invalid time when it reaches its row.
         Ok(found
             .and_then(|record| Values { record: &record, position: 0 }.time(Column::Time).ok()?))
+    }
+
+    /// The first position whose version is below that of the row before it in its stream. Sorts the whole table.
+    pub async fn find_contradicted_version(&self) -> Result<Option<i64>, MoveError> {
+        if !self.has(Column::Version) || !self.has(Column::Position) {
+            return Ok(None);
+        }
+        let statement = format!(
+            "SELECT min(position)::int8 FROM (SELECT position, \
+                version < lag(version) OVER (PARTITION BY stream ORDER BY position) AS is_lower FROM ({}) source \
+            ) compared WHERE is_lower",
+            self.select
+        );
+        Ok(self.session.query(&statement, &[]).await?.remove(0).try_get(0)?)
     }
 
     pub async fn wait_for_writers(&self) -> Result<(), MoveError> {
@@ -212,15 +226,22 @@ impl Table {
         Ok(self.session.query(&format!("{} {clauses} LIMIT 1", self.select), &[]).await?.pop())
     }
 
+    /// The lowest version of the first rows. The very first one may have overtaken another.
     async fn find_first_version(&self) -> Result<Option<i64>, MoveError> {
-        let Some(record) = self.first_record("ORDER BY position").await? else { return Ok(None) };
-        let values = Values { record: &record, position: self.position_of(&record)? };
-        match values.number(Column::Version)? {
+        let statement = format!(
+            "SELECT min(version)::int8 FROM ({} ORDER BY position LIMIT {OVERTAKING_POSITIONS_MAX}) first \
+             HAVING count(*) > 0",
+            self.select
+        );
+        let Some(record) = self.session.query(&statement, &[]).await?.pop() else {
+            return Ok(None);
+        };
+        match record.try_get::<_, Option<i64>>(0)? {
             Some(first @ (0 | 1)) => Ok(Some(first)),
             other => {
                 let version = other.map_or_else(|| "null".to_owned(), |it| it.to_string());
                 Err(Kind::Usage
-                    .with(format!("the first row has the version {version}, but streams usually begin at 0 or 1"))
+                    .with(format!("the lowest version of the first rows is {version}, but streams usually begin at 0 or 1"))
                     .hint("--first-version names the number at which they begin, and --renumber ignores the versions"))
             }
         }
@@ -270,7 +291,7 @@ async fn choose_time_zone(
     columns: &Columns,
     options: &ImportOptions,
 ) -> Result<String, MoveError> {
-    let Some(column) = columns.find_local_time().map(Column::name) else {
+    let Some(column) = columns.local_times().next().map(Column::name) else {
         return match options.time_zone {
             Some(_) => {
                 Err(Kind::Usage
@@ -281,7 +302,7 @@ async fn choose_time_zone(
     };
     let Some(zone) = options.time_zone.clone() else {
         let zone = session.default_time_zone().await?;
-        if !["UTC", "GMT"].contains(&zone.trim_start_matches("Etc/")) {
+        if !is_utc(&zone) {
             return Err(Kind::Usage
                 .with(format!("the column `{column}` has times without a zone, and the server's zone is {zone}"))
                 .hint(format!("name the zone in which they were written: `--time-zone UTC` or `--time-zone {zone}`")));

@@ -229,6 +229,9 @@ impl<'a, S: Compared> Sides<'a, S> {
         loop {
             return Ok(match (rows.try_next().await?, events.try_next().await?) {
                 (Some(row), Some(event)) => match find_difference(&row, &event) {
+                    Some(_) if event.erased => {
+                        format!("version {} is erased in the store", event.version)
+                    }
                     Some(field) => format!(
                         "version {} in the store and {} in the source differ in their {field}",
                         event.version, row.place

@@ -200,6 +200,7 @@ impl Surveyed {
             Finding::RepeatedRow | Finding::VersionOrder | Finding::Unreadable => true,
             Finding::EarlierTime
             | Finding::MissingTime
+            | Finding::GuessedTime
             | Finding::ForeignId
             | Finding::MissingId
             | Finding::DecodedData

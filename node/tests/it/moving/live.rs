@@ -1,6 +1,6 @@
 //! Tables that change during a move.
 
-use reckon_testkit::reckon;
+use reckon_testkit::{DEADLINE, reckon};
 
 use super::Fixture;
 
@@ -87,4 +87,23 @@ async fn foreign_events_and_deleted_rows_are_noticed() {
     fixture.database.query("DELETE FROM log WHERE stream = 'a'").await;
     fixture.run(&FINISH).await.check(1, &["stream `a`: the source lacks version 0"]);
     assert_eq!(fixture.events().await.len(), 3);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replaced_store_ends_a_following_move() {
+    let Some(mut fixture) = Fixture::start(TABLE).await else { return };
+    let insert = "INSERT INTO log (stream, type) VALUES ('a', 'T')";
+    fixture.database.query(insert).await;
+    let mut mover = fixture.follow(&SOURCE);
+    fixture.wait_for_events(1).await;
+    // With the second event, the first round is certainly complete.
+    fixture.database.query(insert).await;
+    fixture.wait_for_events(2).await;
+    let node = &mut fixture.store.nodes[0];
+    node.kill();
+    std::fs::remove_dir_all(&node.data).unwrap();
+    node.start();
+    let ended = tokio::time::timeout(DEADLINE, mover.wait()).await.unwrap().unwrap();
+    assert_eq!(ended.code(), Some(1));
+    assert_eq!(fixture.outline().await, "");
 }

@@ -184,8 +184,13 @@ async fn marten_stream_stays_whole_and_in_order() {
         "3 events, first at position 4: a later version of the stream has a lower position";
     let dry_run = fixture.run(&["--preset", "marten", "--dry-run"]).await;
     dry_run.check(0, &[overtaken, "SELECT e.seq_id AS position"]);
+    let query = dry_run.printed.lines().find_map(|it| it.split_once("the preset is: ")).unwrap().1;
+    fixture.run(&["--query", query, "--dry-run"]).await.check(0, &[overtaken]);
     let finish = ["--preset", "marten", "--fill-gaps", "--finish"];
-    fixture.run(&finish).await.check(0, &[overtaken, "6 imported", "every stream equals"]);
+    fixture
+        .run(&finish)
+        .await
+        .check(0, &[overtaken, "6 imported, 0 already stored", "every stream equals"]);
     fixture.run(&finish).await.check(0, &["0 imported", "every stream equals"]);
     let expected = "k@0:first k@1:second k@2:third other@0:tombstone k@3:fourth k@4:fifth";
     assert_eq!(fixture.outline().await, expected);

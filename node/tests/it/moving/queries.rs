@@ -186,3 +186,37 @@ async fn wrong_query_stores_nothing() {
         ["--query", "SELECT 1 AS position, 'a' AS stream, 'T' AS type", "--stream-prefix", "n-"];
     fixture.run(&valid).await.check(1, &["STORE_NOT_EMPTY"]);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn local_times_follow_the_clocks_of_their_zone() {
+    let table = "CREATE TABLE log (position serial, stream text DEFAULT 'a', type text DEFAULT 'T', time timestamp);
+        INSERT INTO log (time) VALUES ('2024-01-01 01:00'), ('2024-03-31 02:30'), ('2024-07-01 02:00'),
+        ('2024-10-27 02:30'), ('2024-10-27 03:00'), (NULL)";
+    let Some(fixture) = Fixture::start(table).await else { return };
+    let ran = fixture.run(&["--query", "TABLE log", "--time-zone", "CET", "--finish"]).await;
+    ran.check(0, &["2 events, first at position 2: a change of the clocks"]);
+    let events = fixture.events().await;
+    assert_eq!([events[0].epoch_us, events[2].epoch_us], [NEW_YEAR_US, NEW_YEAR_US + 182 * DAY_US]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn overtaken_version_is_found_in_a_later_batch() {
+    let table = "CREATE TABLE log AS SELECT n AS position, 'other' AS stream, n - 2 AS version, 'T' AS type
+        FROM generate_series(2, 1500) n UNION ALL VALUES (1, 'a', 2, 'Third'), (1501, 'a', 1, 'Second'),
+        (1502, 'a', 0, 'First')";
+    let Some(fixture) = Fixture::start(table).await else { return };
+    let renumbered = fixture.run(&["--query", "TABLE log", "--renumber", "--dry-run"]).await;
+    renumbered.check(0, &["position 1501 has a lower version"]);
+    let ran = fixture.run(&["--query", "TABLE log", "--finish"]).await;
+    ran.check(0, &["1502 imported, 0 already stored", "2 events, first at position 1501"]);
+    assert!(fixture.outline().await.starts_with("a@0:First a@1:Second a@2:Third other@0:T"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn misplaced_url_keeps_its_password_hidden() {
+    let Some(fixture) = Fixture::start("SELECT 1").await else { return };
+    let url = "postgresql://app:secret@127.0.0.1/app";
+    for misplaced in [&[url][..], &["--query-file", url], &["--query", "TABLE log", "-e", url]] {
+        fixture.run(misplaced).await.check(2, &["<hidden>"]);
+    }
+}

@@ -51,6 +51,11 @@ impl Selection {
         Ok(selection)
     }
 
+    /// Whether `--query` could do the same.
+    pub const fn is_only_a_query(&self) -> bool {
+        self.application.is_none()
+    }
+
     pub async fn print_remarks(&self, session: &Session) -> Result<(), MoveError> {
         for remark in &self.remarks {
             for row in session.query(remark, &[]).await? {

@@ -80,8 +80,10 @@ impl Application {
         if let Some(table) =
             tables.iter().find(|it| it.schema == self.schema && it.name == tracking)
         {
+            // The library keeps the version of this table in such a row.
             let statement = format!(
-                "SELECT application_name, max(notification_id) FROM {} GROUP BY 1 ORDER BY 1",
+                "SELECT application_name, max(notification_id) FROM {} \
+                 WHERE application_name <> '__migration__' GROUP BY 1 ORDER BY 1",
                 table.path
             );
             for record in session.query(&statement, &[]).await? {

@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn folder_of_a_group_has_limit_or_is_error() {
+    fn configured_folder_must_be_a_control_group() {
         let found = usage(&[
             ("memory.limit_in_bytes", "500000\n"),
             ("memory.usage_in_bytes", "300000\n"),
