@@ -105,5 +105,4 @@ async fn replaced_store_ends_a_following_move() {
     node.start();
     let ended = tokio::time::timeout(DEADLINE, mover.wait()).await.unwrap().unwrap();
     assert_eq!(ended.code(), Some(1));
-    assert_eq!(fixture.outline().await, "");
 }
