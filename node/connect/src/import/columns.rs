@@ -124,7 +124,7 @@ impl Columns {
         for (column, _) in NAMES {
             values.push(format!("{} AS \"{}\"", self.convert(column, time_zone)?, column.name()));
         }
-        values.push(format!("{} AS has_guessed_time", self.test_local_times(time_zone)));
+        values.push(format!("{} AS has_guessed_time", self.detect_guessed_times(time_zone)));
         if self.has(Column::Position) {
             return Ok(format!("SELECT {} FROM ({query}\n) source", values.join(", ")));
         }
@@ -149,7 +149,7 @@ impl Columns {
     }
 
     /// True if a change of the clocks has skipped or repeated a local time. Of two instants, PostgreSQL takes the later.
-    fn test_local_times(&self, time_zone: &str) -> String {
+    fn detect_guessed_times(&self, time_zone: &str) -> String {
         let zone = in_zone(time_zone);
         let test = |column| {
             let local = format!("source.\"{}\"::timestamp", self.0[&column].0);

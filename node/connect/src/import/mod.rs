@@ -167,7 +167,7 @@ impl Move<'_> {
             Some(table) => table,
             None => self.open().await?.1,
         };
-        // The first row tells at which version streams begin.
+        // The first rows tell at which version streams begin.
         if table.has(Column::Version) && !self.options.renumber && table.first_version().is_none() {
             tokio::time::sleep(ROUND_DELAY).await;
             return Ok(true);

@@ -202,8 +202,8 @@ impl Table {
 
     fn position_of(&self, record: &tokio_postgres::Row) -> Result<i64, MoveError> {
         let position = Values { record, position: 0 }.number(Column::Position)?;
-        let column = self.converter.columns.ordering().name();
         position.ok_or_else(|| {
+            let column = self.converter.columns.ordering().name();
             Kind::Refused
                 .with(format!("a row has no {column}: the column is null, but orders the rows"))
         })

@@ -16,7 +16,7 @@ impl Witness {
     }
 
     /// Fails if the store lacks the event.
-    pub async fn check(&self, client: &Client) -> Result<(), MoveError> {
+    async fn check(&self, client: &Client) -> Result<(), MoveError> {
         let Some(event_id) = self.0.clone() else { return Ok(()) };
         match client.get_event(v1::GetEventRequest { event_id, consistency: None }).await {
             Ok(_) => Ok(()),

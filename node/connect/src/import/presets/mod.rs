@@ -19,7 +19,7 @@ use super::session::Session;
 pub struct Selection {
     pub query: String,
     pub stream_prefix: String,
-    /// `None`: the first row tells it.
+    /// `None`: the first rows tell it.
     pub first_version: Option<i64>,
     /// Queries that return a notice if the source has something that a move treats specially.
     remarks: Vec<String>,
