@@ -220,7 +220,10 @@ impl World {
     /// Raises the feature level. All pods must be up and have the wanted version.
     fn raise_level(&mut self, to: u32) -> bool {
         assert!(!self.hold_level, "a held feature level is raised");
-        let wanted = |pod: &Pod| pod.up && (pod.minor, pod.revision) == (self.minor, self.revision);
+        let serves = self.raft.as_ref().is_some_and(|raft| raft.activated);
+        let wanted = |pod: &Pod| {
+            (pod.up || !serves) && (pod.minor, pod.revision) == (self.minor, self.revision)
+        };
         assert!(self.pods.values().all(wanted), "the feature level is raised during an upgrade");
         assert_eq!(self.voters_up(), self.voters().len());
         assert!(to <= level_known(self.minor), "feature level {to} is not supported");

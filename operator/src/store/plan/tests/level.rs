@@ -60,6 +60,26 @@ fn level_is_raised_after_all_other_changes() {
 }
 
 #[test]
+fn new_store_gets_its_level_before_its_activation() {
+    let actions = |change: &dyn Fn(&mut Observed)| {
+        let mut observed = upgraded();
+        members(&mut observed).truncate(1);
+        node(&mut observed, 0).activated = false;
+        observed.pods[1].node = Some(NodeView { feature_level_max: 2, ..empty_node(1) });
+        observed.pods[2].node = None;
+        change(&mut observed);
+        let names = plan(&observed).actions.into_iter().map(|action| action.name());
+        names.filter(|name| ["RaiseFeatureLevel", "Activate"].contains(name)).collect::<Vec<_>>()
+    };
+    assert_eq!(actions(&|_| {}), ["RaiseFeatureLevel", "Activate"]);
+    assert_eq!(actions(&|it| it.desired.hold_feature_level = true), ["Activate"]);
+    // These pods may not be able to join after a raise.
+    assert_eq!(actions(&|it| node(it, 1).feature_level_max = 1), ["Activate"]);
+    assert_eq!(actions(&|it| it.pods[2].revision = Some("old".to_owned())), ["Activate"]);
+    assert_eq!(actions(&|it| it.desired.image = "node:0.2.1".to_owned()), ["Activate"]);
+}
+
+#[test]
 fn outdated_member_is_named() {
     let mut observed = upgraded();
     let old = node(&mut observed, 2);
