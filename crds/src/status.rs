@@ -199,9 +199,13 @@ pub struct StorageStatus {
     /// During a move to other volumes: the claim of the additional voter. It is deleted afterwards.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub spare_claim: Option<String>,
-    /// The UID of a retained claim that had the name in `spareClaim` before the move or during a recovery. The end of the move keeps it.
+    /// The UID of a retained claim that had the name in `spareClaim` before the move. The end of the move keeps it.
     #[serde(default, rename = "retainedClaimUID", skip_serializing_if = "Option::is_none")]
     pub retained_claim_uid: Option<String>,
+    /// The UID of the claim in `spareClaim` during a recovery. It may have the only copy of some events, so it stays
+    /// whatever `spec.storage.reclaimPolicy` is.
+    #[serde(default, rename = "recoveryClaimUID", skip_serializing_if = "Option::is_none")]
+    pub recovery_claim_uid: Option<String>,
     /// During a move: the claim whose member the move removes. Only this one may be deleted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub vacated_claim: Option<String>,

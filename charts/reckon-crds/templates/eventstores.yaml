@@ -3898,10 +3898,16 @@ spec:
                       format: date-time
                       type: string
                     type: array
+                  recoveryClaimUID:
+                    description: |-
+                      The UID of the claim in `spareClaim` during a recovery. It may have the only copy of some events, so it stays
+                      whatever `spec.storage.reclaimPolicy` is.
+                    nullable: true
+                    type: string
                   retainedClaimUID:
                     description: >-
-                      The UID of a retained claim that had the name in `spareClaim` before the move
-                      or during a recovery. The end of the move keeps it.
+                      The UID of a retained claim that had the name in `spareClaim` before the move.
+                      The end of the move keeps it.
                     nullable: true
                     type: string
                   size:

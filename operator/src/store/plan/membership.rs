@@ -601,6 +601,7 @@ impl Store<'_> {
             .claims
             .iter()
             .filter(|claim| deletes_all || storage.is_some_and(|it| moves::is_spare(it, claim)))
+            .filter(|claim| !storage.is_some_and(|it| moves::is_kept_by_recovery(it, claim)))
             .filter(|claim| claim.ordinal >= bound && !claim.deleting)
             .filter(|claim| self.observed.pods.iter().all(|pod| pod.ordinal != claim.ordinal))
             .filter(|claim| {

@@ -81,11 +81,10 @@ pub fn record(observed: &Observed, status: &mut StorageStatus) {
 fn record_spare(observed: &Observed, status: &mut StorageStatus, is_unfinished: bool) {
     let desired = &observed.desired;
     // A recovery can give up the spare voter, whose volume then has events that the store lacks.
-    if remediation::plan_in_progress(observed).is_some()
-        && let Some(claim) = observed.claims.iter().find(|claim| is_spare(status, claim))
-    {
-        status.retained_claim_uid = Some(claim.uid.clone());
-    }
+    let spare = observed.claims.iter().find(|it| status.spare_claim.as_ref() == Some(&it.name));
+    let recovered = spare.filter(|_| remediation::plan_in_progress(observed).is_some());
+    let recorded = observed.claims.iter().find(|claim| is_kept_by_recovery(status, claim));
+    status.recovery_claim_uid = recovered.or(recorded).map(|claim| claim.uid.clone());
     if has_voter_to_move(observed) && desired.mode == ManagementMode::Full {
         let name = format!("{}{}", Names::claim_prefix(&desired.name), desired.replicas);
         if status.spare_claim.as_ref() != Some(&name) {
@@ -104,6 +103,12 @@ fn record_spare(observed: &Observed, status: &mut StorageStatus, is_unfinished: 
 pub(super) fn is_spare(status: &StorageStatus, claim: &ClaimView) -> bool {
     status.spare_claim.as_ref() == Some(&claim.name)
         && status.retained_claim_uid.as_ref() != Some(&claim.uid)
+        && !is_kept_by_recovery(status, claim)
+}
+
+/// Whether a claim belonged to the spare voter during a recovery.
+pub(super) fn is_kept_by_recovery(status: &StorageStatus, claim: &ClaimView) -> bool {
+    status.recovery_claim_uid.as_ref() == Some(&claim.uid)
 }
 
 /// Replaces an outdated claim template, and reports a move. [`Store`] changes the members.

@@ -121,7 +121,7 @@ fn approved_recovery_retains_the_spare_claim() {
     let retained = |observed: &Observed| {
         let mut storage = observed.status.storage.clone().unwrap();
         record_moves(observed, &mut storage);
-        storage.retained_claim_uid
+        storage.recovery_claim_uid
     };
     assert_eq!(retained(&observed), None);
 
@@ -129,4 +129,24 @@ fn approved_recovery_retains_the_spare_claim() {
     let plan = serde_json::json!({ "nonce": "n", "type": "NewEpoch", "summary": "", "proposedAt": time, "approvedAt": time });
     observed.status.remediation = Some(serde_json::from_value(plan).unwrap());
     assert_eq!(retained(&observed).as_deref(), Some("claim-3"));
+}
+
+#[test]
+fn claim_of_a_recovery_outlasts_policy_delete() {
+    let mut observed = formed(3, 4);
+    members(&mut observed).pop();
+    observed.pods.pop();
+    observed.set = Some(set(3));
+    observed.desired.reclaim_policy = ReclaimPolicy::Delete;
+    check(&observed, &["DeleteClaim"], reason::READY);
+
+    let mut storage = observed.status.storage.clone().unwrap_or_default();
+    storage.recovery_claim_uid = Some("claim-3".to_owned());
+    record_moves(&observed, &mut storage);
+    observed.status.storage = Some(storage.clone());
+    check(&observed, &[], reason::READY);
+
+    observed.claims.pop();
+    record_moves(&observed, &mut storage);
+    assert_eq!(storage.recovery_claim_uid, None);
 }
