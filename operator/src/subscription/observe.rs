@@ -67,12 +67,15 @@ pub(crate) async fn observe_with(
     let (operator, client) = (&context.operator, &context.operator.client);
     let namespace = subscription.namespace().unwrap_or_default();
     let store = &subscription.spec.store_ref.name;
-    let (located, secrets) = tokio::try_join!(
+    let (located, mut secrets) = tokio::try_join!(
         context.stores.locate(operator, &namespace, store, context.store_age_max),
         read_secrets(context, &subscription, deployment.is_some()),
     )?;
     let store = located.store.clone();
     let mut desired = desired(&subscription, &secrets);
+    if let Some(store) = store.as_ref().filter(|_| desired.sink.is_some()) {
+        Box::pin(secrets.add_credentials_of_collector(client, store)).await?;
+    }
     let status = store.as_ref().and_then(|store| store.status.as_ref());
     let level = status.and_then(|status| status.feature_level).unwrap_or_default();
     if let Ok(definition) = &mut desired.definition {

@@ -6,11 +6,13 @@ use std::collections::btree_map::Entry;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::{ConfigMap, Secret};
 use kube::{Client, ResourceExt};
-use reckon_crds::{Subscription, SubscriptionSpec};
+use reckon_crds::{EventStore, Subscription, SubscriptionSpec};
 use ring::hmac;
 
 use super::controller::Context;
 use crate::requests::{Error, api, bounded};
+use crate::store::resources::credentials::secret_digest;
+use crate::store::resources::monitoring;
 
 /// Number of digest bytes that are kept.
 const DIGEST_BYTES: usize = 16;
@@ -19,6 +21,22 @@ const DIGEST_BYTES: usize = 16;
 pub struct Secrets {
     pub digest: String,
     pub missing: Vec<String>,
+}
+
+impl Secrets {
+    /// Adds the Secret in `spec.monitoring.otlp.credentials` of the store to the digest. Pods also start without it.
+    pub(crate) async fn add_credentials_of_collector(
+        &mut self,
+        client: &Client,
+        store: &EventStore,
+    ) -> Result<(), Error> {
+        let Some(name) = monitoring::otlp(store).and_then(|it| it.credentials.as_ref()) else {
+            return Ok(());
+        };
+        let all = api::<Secret>(client, &store.namespace().unwrap_or_default());
+        self.digest.extend(bounded(all.get_opt(name)).await?.as_ref().map(secret_digest));
+        Ok(())
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -453,6 +453,27 @@ async fn older_of_two_resources_keeps_the_subscription() {
 }
 
 #[tokio::test]
+async fn sink_follows_the_credentials_of_the_collector() {
+    const COLLECTOR: &str = "/api/v1/namespaces/shop/secrets/collector";
+    let cluster = Cluster::new().await;
+    let otlp = json!({ "endpoint": "http://collector:4318", "credentials": "collector" });
+    cluster.server.change(&path("eventstores", "orders"), |store| {
+        store["spec"]["monitoring"] = json!({ "otlp": otlp });
+    });
+    let mut credentials = secret("b25l");
+    credentials["metadata"]["name"] = json!("collector");
+    cluster.server.create(COLLECTOR, credentials);
+    cluster.server.create(SECRET, secret("b25l"));
+    cluster.subscribe(sink());
+    cluster.settle().await;
+    let template = || cluster.server.get(DEPLOYMENT).unwrap()["spec"]["template"].clone();
+    let before = template();
+    cluster.server.change(COLLECTOR, |secret| secret["data"]["token"] = json!("dHdv"));
+    cluster.settle().await;
+    assert_ne!(template()["metadata"]["annotations"], before["metadata"]["annotations"]);
+}
+
+#[tokio::test]
 async fn sink_is_deployed_and_follows_its_secrets() {
     let cluster = Cluster::new().await;
     cluster.subscribe(sink());

@@ -5,11 +5,9 @@ use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Client, ResourceExt};
 use reckon_crds::EventStore;
-use ring::hmac;
-use serde_json::json;
 
 use crate::requests::{Error, api, bounded};
-use crate::store::resources::credentials::secret_names;
+use crate::store::resources::credentials::{secret_digest, secret_names};
 use crate::store::resources::revision::{self, SecretDigests};
 
 /// A Secret that was deleted keeps its last values here: new pods would only lose its keys.
@@ -33,7 +31,8 @@ pub(super) async fn observe(
     let mut secrets = Secrets::default();
     for name in secret_names(store) {
         let found = bounded(all.get_opt(name)).await?;
-        let digest = found.as_ref().map(digest).or_else(|| before.as_ref()?.get(name).cloned());
+        let digest =
+            found.as_ref().map(secret_digest).or_else(|| before.as_ref()?.get(name).cloned());
         secrets.digests.extend(digest.map(|digest| (name.to_owned(), digest)));
         if of_backups == Some(name) {
             secrets.missing_for_backups = found.is_none().then(|| name.to_owned());
@@ -42,11 +41,4 @@ pub(super) async fn observe(
         }
     }
     Ok(secrets)
-}
-
-/// Pods show the UID too, so only the shortness of the digest hides the keys: it fits countless ones.
-fn digest(secret: &Secret) -> String {
-    let key = hmac::Key::new(hmac::HMAC_SHA256, secret.uid().unwrap_or_default().as_bytes());
-    let signed = hmac::sign(&key, json!(secret.data).to_string().as_bytes());
-    crate::store::resources::digest(signed.as_ref())
 }

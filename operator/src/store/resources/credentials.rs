@@ -2,8 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use k8s_openapi::api::core::v1::{EnvFromSource, EnvVar, SecretEnvSource};
+use k8s_openapi::api::core::v1::{EnvFromSource, EnvVar, Secret, SecretEnvSource};
+use kube::ResourceExt;
 use reckon_crds::{EventStore, RestoreFrom, credentials};
+use ring::hmac;
+use serde_json::json;
 
 use super::monitoring;
 use super::stateful_set::pending_restore;
@@ -20,6 +23,13 @@ pub fn secret_names(store: &EventStore) -> BTreeSet<&str> {
     let of_otlp = monitoring::otlp(store).and_then(|it| it.credentials.as_deref());
     let of_backups = credentials(spec.backup.as_ref(), source_of_restore(store));
     of_backups.into_iter().chain(of_archive).chain(of_otlp).collect()
+}
+
+/// Pods show the UID too, so only the shortness of the digest hides the keys: it fits countless ones.
+pub fn secret_digest(secret: &Secret) -> String {
+    let key = hmac::Key::new(hmac::HMAC_SHA256, secret.uid().unwrap_or_default().as_bytes());
+    let signed = hmac::sign(&key, json!(secret.data).to_string().as_bytes());
+    super::digest(signed.as_ref())
 }
 
 /// The Secrets of OTLP, of the restore and of backups. Only that of a pending restore is required.
