@@ -167,7 +167,7 @@ impl Failure {
         ExitCode::from(self.exit_code())
     }
 
-    fn exit_code(&self) -> u8 {
+    pub(crate) fn exit_code(&self) -> u8 {
         match self {
             Self::Usage { .. } | Self::Options(_) | Self::Input { .. } => EXIT_USAGE,
             Self::Client(error) | Self::Hinted { source: error, .. } => match error.outcome() {

@@ -2,7 +2,7 @@
 
 use clap::ValueEnum;
 use futures::StreamExt as _;
-use reckon_api::{Client, v1};
+use reckon_api::{Client, Reason, v1};
 
 use crate::failure::Failure;
 use crate::format::{FAINT, STRONG};
@@ -60,7 +60,22 @@ impl Check {
                 report = other;
             }
         }
-        print_report(&report, output)
+        print_report(&report, output)?;
+        output.flush()?;
+        fail_unless_serving(report.result())
+    }
+}
+
+fn fail_unless_serving(result: v1::ConsistencyResult) -> Result<(), Failure> {
+    match result {
+        v1::ConsistencyResult::NoQuorum => {
+            Err(Failure::refused(Reason::NoQuorum, "the store has no quorum".to_owned()))
+        }
+        v1::ConsistencyResult::SplitBrain => Err(Failure::DecisionRefused {
+            message: "the members have different histories (split brain)".to_owned(),
+            hint: "stop the clients, and keep all volumes until you know which history counts",
+        }),
+        _ => Ok(()),
     }
 }
 
@@ -151,6 +166,19 @@ mod tests {
             "2023-11-14T22:13:20.123Z  no_quorum, as node 1 sees it\n  \
              quorum      no_quorum    1 of 3 voters answer, and 2 must\n"
         );
+    }
+
+    #[test]
+    fn exit_code_tells_whether_the_store_serves() {
+        for (result, expected) in [
+            (v1::ConsistencyResult::Healthy, None),
+            (v1::ConsistencyResult::Degraded, None),
+            (v1::ConsistencyResult::NoQuorum, Some(3)),
+            (v1::ConsistencyResult::SplitBrain, Some(1)),
+        ] {
+            let failure = fail_unless_serving(result).err();
+            assert_eq!(failure.map(|it| it.exit_code()), expected, "{result:?}");
+        }
     }
 
     #[test]

@@ -171,6 +171,8 @@ pub enum Command {
     /// Change the log level of each endpoint, without a restart.
     LogLevel(LogLevel),
     /// Check now whether all members agree.
+    ///
+    /// Exits with 3 if the store has no quorum, and with 1 if its members have different histories.
     Check(Check),
     /// Show whether all members agree, and again after each change, until interrupted.
     WatchStatus(WatchStatus),
