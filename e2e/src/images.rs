@@ -96,6 +96,11 @@ impl Release {
         self.programs.path("reckon")
     }
 
+    /// Writes all its images into `folder`, with the names that its charts use for this registry.
+    pub fn images_for(&self, registry: &str, folder: &Path) -> Result<Vec<Built>> {
+        self.programs.images_of_version(registry, folder, &self.version)
+    }
+
     /// Writes the image of its nodes into `folder`. It has its own name, because this tree may have the same version.
     pub fn node_image(&self, folder: &Path) -> Result<Built> {
         self.programs.image(folder, REGISTRY, "earlier-node", &NODE_PROGRAMS, &self.version)
@@ -275,8 +280,7 @@ impl Programs {
         let printed = run(&node, &["--version"]).context(EARLIER_VARIABLE)?;
         let version = printed.split_whitespace().last().unwrap_or_default().to_owned();
         let command_line = node.with_file_name("reckon");
-        let mut paths =
-            HashMap::from([("reckon-operator".to_owned(), node.with_file_name("reckon-operator"))]);
+        let mut paths = Self::in_folder(node.parent().context(EARLIER_VARIABLE)?).paths;
         for (name, path) in NODE_PROGRAMS.into_iter().zip([node, command_line]) {
             let printed = run(&path, &["--version"]).context(EARLIER_VARIABLE)?;
             let (found, expected) = (printed.trim(), format!("{name} {version}"));
@@ -322,10 +326,19 @@ impl Programs {
 
     /// Like [`Self::images`], with another registry in their names.
     pub fn images_for(&self, registry: &str, folder: &Path) -> Result<Vec<Built>> {
+        self.images_of_version(registry, folder, VERSION)
+    }
+
+    fn images_of_version(
+        &self,
+        registry: &str,
+        folder: &Path,
+        version: &str,
+    ) -> Result<Vec<Built>> {
         [("node", &NODE_PROGRAMS[..]), ("operator", &["reckon-operator"])]
             .into_iter()
             .chain(self.paths.contains_key(CONNECT).then_some(("connect", &[CONNECT][..])))
-            .map(|(name, programs)| self.image(folder, registry, name, programs, VERSION))
+            .map(|(name, programs)| self.image(folder, registry, name, programs, version))
             .collect()
     }
 

@@ -14,7 +14,7 @@ use reckon_api::{
 use crate::kubernetes::Kubernetes;
 
 /// The lifetime of a token: longer than any test.
-const TOKEN_DURATION: &str = "--duration=1h";
+const TOKEN_DURATION: &str = "--duration=3h";
 
 /// The certificate authorities of a store, and a token with all rights. A store that is deleted and created again has
 /// other authorities.

@@ -36,8 +36,12 @@ use kube::{
 };
 
 pub use self::{
-    binaries::Binaries, control_plane::PROVISIONER, machine::Machine, network::CLUSTERS_MAX,
-    node::Node, oldest_api::OldestApi,
+    binaries::Binaries,
+    control_plane::PROVISIONER,
+    machine::Machine,
+    network::CLUSTERS_MAX,
+    node::{Node, PAUSE_IMAGE},
+    oldest_api::OldestApi,
 };
 use self::{
     control_plane::{Parts, dns_health, objects, proxy_health},

@@ -47,6 +47,12 @@ impl Node {
         &self.network
     }
 
+    /// The folder of this machine that is `/var/log/pods` on the node.
+    #[must_use]
+    pub fn logs_of_pods(&self) -> PathBuf {
+        self.folder().join("log/pods")
+    }
+
     fn folder(&self) -> PathBuf {
         folder(&self.parts.folder, self.name())
     }

@@ -37,6 +37,7 @@ mod scaling;
 mod security;
 mod serving;
 mod sidecar;
+mod soak;
 mod stalls;
 mod standby;
 mod subscriptions;
@@ -51,7 +52,7 @@ use reckon_e2e::{
     schedule::{Needs, RUNNING_MAX},
 };
 
-use crate::suite::{Suite, Test};
+use crate::suite::{RELEASE_TEST_LIMIT, Suite, TEST_LIMIT, Test};
 
 const LAST_TEST: &str = "removed_cluster_leaves_nothing_on_the_machine";
 
@@ -63,6 +64,7 @@ macro_rules! tests {
             needs: Needs::$needs,
             body: |fixture| Box::pin($module::$test(fixture)),
             is_for_release: false,
+            limit: TEST_LIMIT,
         }),+]
     };
 }
@@ -141,6 +143,8 @@ const RELEASE_TESTS: &[Test] = tests![
     Machine: many_resources::operator_manages_a_thousand_subscriptions,
 ];
 
+const SOAK: &[Test] = tests![EmptyCluster: soak::soak_loses_nothing_and_leaks_nothing];
+
 fn main() -> ExitCode {
     if let Some(code) = roles::run_role() {
         return code;
@@ -151,8 +155,10 @@ fn main() -> ExitCode {
         let trial = trial(test, || Ok(Completion::Completed));
         !arguments.is_filtered_out(&trial) && !arguments.is_ignored(&trial)
     };
-    let for_release = RELEASE_TESTS.iter().map(|&test| Test { is_for_release: true, ..test });
-    let tests = TESTS.iter().copied().chain(for_release);
+    let for_release = |limit| move |&test: &Test| Test { is_for_release: true, limit, ..test };
+    let tests = (TESTS.iter().copied())
+        .chain(RELEASE_TESTS.iter().map(for_release(RELEASE_TEST_LIMIT)))
+        .chain(SOAK.iter().map(for_release(soak::LIMIT)));
     let selected: Vec<Test> = tests.clone().filter(is_selected).collect();
     let running_max = arguments.test_threads.unwrap_or(RUNNING_MAX);
     let suite = Arc::new(Suite::new(&selected, running_max.max(1)));

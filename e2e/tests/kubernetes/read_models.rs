@@ -15,10 +15,7 @@ use crate::suite::{Fixture, READY_LIMIT};
 pub async fn documented_resource_fills_a_table(fixture: Arc<Fixture>) -> Result<()> {
     fixture.apply_store("orders", 1)?;
     let database = start_database(&fixture).await?;
-    let (_, setup) = include_str!("../../../node/docs/read-models.md")
-        .split_once("```sql")
-        .context("no setup")?;
-    let setup = setup.split("```").next().unwrap_or_default();
+    let setup = documented_setup()?;
     let folder = tempfile::tempdir()?;
     std::fs::write(folder.path().join("setup.sql"), setup)?;
     Reader::in_folder(&fixture, folder.path()).await?.run_page(&READ_MODELS).await?;
@@ -68,8 +65,15 @@ pub async fn documented_job_moves_a_table(fixture: Arc<Fixture>) -> Result<()> {
     Ok(())
 }
 
+/// The file `setup.sql` of the guide.
+pub fn documented_setup() -> Result<&'static str> {
+    let guide = include_str!("../../../node/docs/read-models.md");
+    let (_, rest) = guide.split_once("```sql").context("the guide has no setup")?;
+    Ok(rest.split("```").next().unwrap_or_default())
+}
+
 /// Starts the cluster `shop-db`.
-async fn start_database(fixture: &Fixture) -> Result<PostgresServer> {
+pub async fn start_database(fixture: &Fixture) -> Result<PostgresServer> {
     let address = fixture.local_cluster()?.machine_address();
     let database = PostgresServer::start_at(address.into(), &database_host(fixture))
         .await

@@ -18,7 +18,7 @@ use reckon_e2e::{
 use crate::{manual::Reader, suite::Fixture};
 
 /// No registry listens there, so the pods can get these images only from the archives of the release.
-const REGISTRY: &str = "localhost:21500/team";
+pub const REGISTRY: &str = "localhost:21500/team";
 
 /// Leaves a cluster without Reckon, also without its resource types.
 const REMOVE_INSTALLATION: &str = "\
@@ -64,9 +64,7 @@ pub async fn release_files_install_by_kubectl_and_helm(fixture: Arc<Fixture>) ->
     let said =
         reader.run(&format!("echo 'hosts: {services}' > nsswitch.conf\n{CONNECT_BY_NAME}")).await?;
     ensure!(said.contains("the API server is not reachable: Connection refused"), "{said}");
-    for image in files.iter().filter(|file| file.extension().is_some_and(|it| it == "tar")) {
-        fixture.local_cluster()?.load(image).await?;
-    }
+    load_images(&fixture, &files).await?;
     let took = begun.elapsed();
     fixture.progress.print(format_args!("programs and images installed in {took:.1?}"));
 
@@ -95,13 +93,21 @@ pub async fn release_files_install_by_kubectl_and_helm(fixture: Arc<Fixture>) ->
     fixture.kubernetes.install(fixture.progress).await
 }
 
-async fn make_files(fixture: &Fixture, folder: &Path) -> Result<Vec<PathBuf>> {
+pub async fn make_files(fixture: &Fixture, folder: &Path) -> Result<Vec<PathBuf>> {
     let (cluster, programs) = fixture.local_programs()?;
     let mut files = ReleaseFiles::begin(folder, REGISTRY.parse()?, fixture.progress)?;
     files.add_charts(&cluster.program("helm"))?;
     files.add_clients().await?;
     files.add_programs(programs).await?;
     files.finish()
+}
+
+/// Loads the images among the files of a release on every node.
+pub async fn load_images(fixture: &Fixture, files: &[PathBuf]) -> Result<()> {
+    for image in files.iter().filter(|file| file.extension().is_some_and(|it| it == "tar")) {
+        fixture.local_cluster()?.load(image).await?;
+    }
+    Ok(())
 }
 
 /// The nodes also have the images of the other tests, so a ready pod does not prove that it uses the release.

@@ -37,10 +37,10 @@ pub const READY_LIMIT: Duration = Duration::from_mins(3);
 pub const SOON: Duration = Duration::from_mins(1);
 
 /// Limit for a whole test.
-const TEST_LIMIT: Duration = Duration::from_mins(10);
+pub const TEST_LIMIT: Duration = Duration::from_mins(10);
 
 /// Limit for a whole test before a release. It can include the build of other projects' programs.
-const RELEASE_TEST_LIMIT: Duration = Duration::from_hours(1);
+pub const RELEASE_TEST_LIMIT: Duration = Duration::from_hours(1);
 
 /// The names of the local clusters in the output.
 const CLUSTERS: [&str; CLUSTERS_MAX] = ["cluster 0", "cluster 1", "cluster 2", "cluster 3"];
@@ -62,6 +62,8 @@ pub struct Test {
     pub body: Body,
     /// Whether it runs only with `--ignored`, as in `.ci/release`.
     pub is_for_release: bool,
+    /// The test fails after this time.
+    pub limit: Duration,
 }
 
 /// The reason why a test cannot run on this cluster.
@@ -393,6 +395,15 @@ impl Fixture {
         Ok(image.reference)
     }
 
+    /// Puts each node of the cluster into its own zone.
+    pub async fn label_zones(&self) -> Result<()> {
+        for node in self.local_cluster()?.nodes() {
+            let zone = format!("topology.kubernetes.io/zone={}", node.name());
+            self.kubectl(&["label", "node", node.name(), &zone]).await?;
+        }
+        Ok(())
+    }
+
     /// Creates the namespace, runs the test and cleans up.
     async fn run(self: Arc<Self>, test: Test) -> Result<()> {
         let is_shared = test.needs != Needs::EmptyCluster;
@@ -403,7 +414,7 @@ impl Fixture {
             self.wait_for_unowned_pods().await?;
         }
         let body = AssertUnwindSafe((test.body)(self.clone())).catch_unwind();
-        let limit = if test.is_for_release { RELEASE_TEST_LIMIT } else { TEST_LIMIT };
+        let limit = test.limit;
         let outcome = match tokio::time::timeout(limit, body).await {
             Err(_) => Err(anyhow!("the test has not finished after {} s", limit.as_secs())),
             Ok(Err(panic)) => Err(anyhow!("panicked: {}", panic_message(panic.as_ref()))),
@@ -423,7 +434,8 @@ impl Fixture {
         outcome.and(self.clean_up().await.context("cannot remove the stores of the test"))
     }
 
-    async fn create_namespace(&self) -> Result<()> {
+    /// Only a test that needs an empty cluster has to call it.
+    pub async fn create_namespace(&self) -> Result<()> {
         self.kubernetes.kubectl(&["create", "namespace", &self.namespace]).await?;
         // Until then the API server refuses pods.
         let accounts: Api<ServiceAccount> =

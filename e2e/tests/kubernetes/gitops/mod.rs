@@ -80,10 +80,7 @@ pub async fn flux_follows_commits_without_loss(fixture: Arc<Fixture>) -> Result<
 
 async fn run<T: Tool>(fixture: &Fixture) -> Result<()> {
     let cluster = fixture.local_cluster()?;
-    for node in cluster.nodes() {
-        let zone = format!("topology.kubernetes.io/zone={}", node.name());
-        fixture.kubectl(&["label", "node", node.name(), &zone]).await?;
-    }
+    fixture.label_zones().await?;
     fixture.kubernetes.install_types(&monitoring::definitions().await?).await?;
     let bucket = S3Server::start_at(cluster.machine_address()).await;
     let repository = Repository::create(fixture, &bucket).await?;
