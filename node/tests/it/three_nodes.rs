@@ -199,6 +199,20 @@ async fn terminated_leader_transfers_leadership_and_exits_cleanly() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn clean_stop_logs_no_error() {
+    let mut store = Store::start(3);
+    let follower = (store.ready().await + 1) % 3;
+    let node = &mut store.nodes[follower];
+    // An unfinished request keeps the process running for a second after Raft has stopped.
+    let mut probe = std::net::TcpStream::connect(("127.0.0.1", node.http)).unwrap();
+    std::io::Write::write_all(&mut probe, b"GET /readyz HTTP/1.1\r\n").unwrap();
+    node.status().await.unwrap();
+    assert!(node.terminate());
+    let log = std::fs::read_to_string(node.data.with_extension("log")).unwrap();
+    assert!(log.contains("the node is shutting down") && !log.contains("ERROR"), "{log}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn node_with_emptied_volume_becomes_new_member() {
     let mut store = Store::start(3);
     let leader = store.ready().await;

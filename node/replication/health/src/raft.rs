@@ -38,7 +38,7 @@ impl Probes for NodeProbes {
     }
 }
 
-/// Observes Raft every [`limits::RAFT_OBSERVATION_INTERVAL`]. Never returns.
+/// Observes Raft every [`limits::RAFT_OBSERVATION_INTERVAL`]. Returns only when a shutdown has stopped Raft.
 pub async fn observe(node: Node, probes: NodeProbes, metrics: Metrics) {
     let mut joined = false;
     loop {
@@ -59,6 +59,9 @@ pub async fn observe(node: Node, probes: NodeProbes, metrics: Metrics) {
             }
             let answers = node.live().await;
             if let Err(why) = &answers {
+                if node.draining() {
+                    return;
+                }
                 tracing::error!(why, "Raft does not respond");
             }
             probes.core_answers.store(answers.is_ok(), Ordering::Relaxed);
