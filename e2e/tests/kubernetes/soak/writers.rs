@@ -67,8 +67,8 @@ pub struct Writers {
 #[derive(Clone, Default)]
 pub struct Activity {
     orders: Arc<[AtomicU64; WRITERS]>,
-    /// Since it was last displayed.
-    longest_call_ms: Arc<AtomicU64>,
+    /// Of each writer, since it was last displayed.
+    longest_calls_ms: Arc<[AtomicU64; WRITERS]>,
 }
 
 struct Writer {
@@ -158,8 +158,8 @@ impl Activity {
 impl fmt::Display for Activity {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let orders: u64 = self.orders().iter().sum();
-        let longest = Duration::from_millis(self.longest_call_ms.swap(0, Ordering::Relaxed));
-        write!(formatter, "{orders} orders, longest call {longest:.1?}")
+        let longest = self.longest_calls_ms.each_ref().map(|it| it.swap(0, Ordering::Relaxed));
+        write!(formatter, "{orders} orders; longest call of each writer: {longest:?} ms")
     }
 }
 
@@ -253,7 +253,7 @@ impl Writer {
             let error = outcome.as_ref().err().and_then(anyhow::Error::downcast_ref);
             if !error.is_some_and(Error::retryable) || took > READY_LIMIT {
                 let took_ms = u64::try_from(took.as_millis())?;
-                self.activity.longest_call_ms.fetch_max(took_ms, Ordering::Relaxed);
+                self.activity.longest_calls_ms[self.number].fetch_max(took_ms, Ordering::Relaxed);
                 return outcome;
             }
         }
