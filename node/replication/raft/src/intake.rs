@@ -114,6 +114,8 @@ pub struct Intake {
     disk_available: AtomicU64,
     /// Entries that were accepted since the disk was last sampled.
     taken_bytes: AtomicU64,
+    /// The size of the last append that did not fit on the disk. A disk stops filling while smaller ones still fit.
+    refused_bytes: AtomicU64,
     /// Followers without free space for appends, each with whether it still accepts other entries.
     full_followers: Mutex<BTreeMap<u64, bool>>,
     disk_level: watch::Sender<DiskLevel>,
@@ -149,6 +151,7 @@ impl Intake {
             disk_total: AtomicU64::new(UNKNOWN),
             disk_available: AtomicU64::new(UNKNOWN),
             taken_bytes: AtomicU64::new(0),
+            refused_bytes: AtomicU64::new(0),
             full_followers: Mutex::default(),
             disk_level: watch::Sender::new(DiskLevel::Enough),
             refused: Notify::new(),
@@ -185,12 +188,13 @@ impl Intake {
         self.disk_available.store(space.available_bytes, Ordering::Relaxed);
         self.taken_bytes.store(0, Ordering::Relaxed);
         let needed = self.min_free_for_appends();
-        let level = if space.available_bytes < needed {
+        let level = if space.available_bytes < self.min_free_for_refused() {
             DiskLevel::Full
         } else if space.available_bytes < needed.saturating_add(self.options.append_reserve_bytes())
         {
             DiskLevel::Short
         } else {
+            self.refused_bytes.store(0, Ordering::Relaxed);
             DiskLevel::Enough
         };
         self.disk_level.send_if_modified(|before| std::mem::replace(before, level) != level);
@@ -291,7 +295,11 @@ impl Intake {
         let (unsealed, order) = (self.unsealed(), Ordering::Relaxed);
         let mut before = self.under_way_bytes.load(order);
         loop {
-            self.check_append(unsealed, before, bytes)?;
+            self.check_append(unsealed, before, bytes).inspect_err(|full| {
+                if matches!(full, Full::Disk { .. }) {
+                    self.refused_bytes.store(bytes, order);
+                }
+            })?;
             let after = before.saturating_add(bytes);
             match self.under_way_bytes.compare_exchange_weak(before, after, order, order) {
                 Ok(_) => return Ok(Admitted { intake: Arc::clone(self), bytes }),
@@ -306,10 +314,11 @@ impl Intake {
         self.check_followers(|takes_entries| !takes_entries, voters)
     }
 
-    /// Why the leader refuses even the smallest append at the moment; `None`: it does not.
+    /// Why the leader refuses the smallest append now, or the last one that did not fit on its disk. `None`: neither.
     pub fn refusal(&self, voters: impl Fn() -> BTreeSet<u64>) -> Option<Full> {
         let here = self.check_append(self.unsealed(), 0, 1);
-        here.and_then(|()| self.check_followers(|_| true, &voters))
+        here.and_then(|()| self.check_disk(self.min_free_for_refused()))
+            .and_then(|()| self.check_followers(|_| true, &voters))
             .and_then(|()| self.memory.check(&voters))
             .err()
     }
@@ -346,6 +355,10 @@ impl Intake {
     pub fn min_free_for_appends(&self) -> u64 {
         let under_way = self.under_way_bytes.load(Ordering::Relaxed);
         self.min_free_with_unsealed(self.unsealed().total().saturating_add(under_way))
+    }
+
+    fn min_free_for_refused(&self) -> u64 {
+        self.min_free_for_appends().saturating_add(self.refused_bytes.load(Ordering::Relaxed))
     }
 
     fn min_free_with_unsealed(&self, held: u64) -> u64 {

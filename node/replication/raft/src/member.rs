@@ -193,7 +193,7 @@ impl Member {
         &self.intake
     }
 
-    /// Why this member cannot accept appends. `None`: it can. A leader refuses all appends then.
+    /// Why this member cannot accept appends. `None`: it can. A leader refuses appends then.
     pub fn full(&self) -> Option<Full> {
         if self.leads() {
             return self.proposer.refusal();

@@ -151,7 +151,7 @@ impl HealthService {
         let deadline = deadline::of(request.metadata(), MEMBERSHIP_TIMEOUT);
         let member = self.member()?;
         let last = self.health.checker.reports().borrow().clone();
-        // The report can be older than the current stall of this node, or its refusal of all appends.
+        // The report can be older than the current stall of this node, or its refusal of appends.
         let is_outdated = |last: &Report| {
             last.result() == v1::ConsistencyResult::Healthy
                 && (member.full().is_some() || member.advance().stall().is_some())

@@ -1,5 +1,5 @@
 //! Finds members that cannot accept appends because their disk or memory is full. If the leader is full, the store
-//! refuses all appends, and is not healthy.
+//! refuses appends, and is not healthy.
 //!
 //! Older programs do not report this in their status. They are judged by other fields: the leader lists the followers
 //! that are full, and reports the free space of its own disk.
@@ -33,7 +33,7 @@ pub(super) fn describe_full_members(answered: &[&StatusResponse]) -> Vec<String>
         };
         if !full.is_empty() {
             described.insert(node_id);
-            let what = if is_leader { "refuses all appends" } else { "cannot accept appends" };
+            let what = if is_leader { "refuses appends" } else { "cannot accept appends" };
             messages.push(format!("member {node_id} {what}: {full}"));
         }
     }

@@ -127,7 +127,7 @@ fn append_room(full: &str, full_followers: &[u64]) -> v1::AppendRoom {
 fn store_that_refuses_appends_is_degraded() {
     let full_leader =
         Store::healthy().with(1, |it| it.append_room = Some(append_room("its disk is full", &[])));
-    check(&full_leader, Degraded, Log, "member 1 refuses all appends: its disk is full");
+    check(&full_leader, Degraded, Log, "member 1 refuses appends: its disk is full");
     let full_follower =
         Store::healthy().with(2, |it| it.append_room = Some(append_room("its disk is full", &[])));
     check(&full_follower, Degraded, Log, "member 2 cannot accept appends: its disk is full");
@@ -144,7 +144,7 @@ fn full_members_with_older_programs_are_found() {
             it.bytes.insert("disk_available".to_owned(), available);
         })
     };
-    check(&leader(90 << 20), Degraded, Log, "member 1 refuses all appends: its disk is full");
+    check(&leader(90 << 20), Degraded, Log, "member 1 refuses appends: its disk is full");
     check(&leader(100 << 20), Healthy, Log, "no differences between the members found");
 }
 

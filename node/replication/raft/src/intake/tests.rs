@@ -94,6 +94,23 @@ fn single_append_may_exceed_memory_limit() {
 }
 
 #[test]
+fn disk_is_full_until_refused_append_fits() {
+    let member = Member::new();
+    let is_full_with = |room| {
+        member.disk_has(member.intake.min_free_for_appends() + room);
+        let has_refusal = member.intake.refusal(BTreeSet::new).is_some();
+        assert_eq!(*member.intake.disk_level().borrow() == DiskLevel::Full, has_refusal);
+        has_refusal
+    };
+    assert!(!is_full_with(KIB));
+    assert!(matches!(member.admit(2 * KIB), Err(Full::Disk { .. })));
+    assert!(is_full_with(KIB));
+    assert!(!is_full_with(2 * KIB));
+    assert!(!is_full_with(1 << 30));
+    assert!(!is_full_with(KIB), "ample space ends the record of the refusal");
+}
+
+#[test]
 fn seal_starts_before_a_limit_stops_appends() {
     let member = Member::new();
     assert_eq!(member.intake.seal_threshold_bytes(1 << 30), 50 * KIB);
