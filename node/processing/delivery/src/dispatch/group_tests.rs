@@ -110,10 +110,10 @@ fn extension_restarts_the_timeout_of_its_key() {
         dispatch.extend(ConsumerId(1), 3, TIMEOUT_MS + 70);
         assert_eq!(dispatch.counters().processed_at_ms, Some(60));
         dispatch.settle(ConsumerId(1), 3, Settlement::Ack, 180);
-        for (late_id, processed_at_ms) in [(2, 180), (1, 190)] {
+        for late_id in [2, 1] {
             dispatch.settle(ConsumerId(1), late_id, Settlement::Ack, 190);
             dispatch.extend(ConsumerId(1), 4, 190);
-            assert_eq!(dispatch.counters().processed_at_ms, Some(processed_at_ms));
+            assert_eq!(dispatch.counters().processed_at_ms, Some(180), "its retry may hang too");
         }
     }
 }
@@ -161,6 +161,26 @@ fn unanswered_timeouts_hide_no_later_hanging_handler() {
     assert_eq!(deliver(&mut dispatch, "", 2 * TIMEOUT_MS), "2>1");
     dispatch.extend(ConsumerId(1), 3, 210);
     assert_eq!(dispatch.counters().processed_at_ms, None);
+    dispatch.settle(ConsumerId(1), 2, Settlement::Ack, 220);
+    dispatch.extend(ConsumerId(1), 3, 230);
+    assert_eq!(dispatch.counters().processed_at_ms, Some(230));
+}
+
+#[test]
+fn events_between_attempts_hide_no_hanging_handler() {
+    let mut dispatch = dispatch(None, 1);
+    deliver(&mut dispatch, "ab", 0);
+    dispatch.extend(ConsumerId(1), 1, 50);
+    let retry = Settlement::Retry { reason: String::new(), after_ms: None };
+    dispatch.settle(ConsumerId(1), 1, retry, 60);
+    dispatch.settle(ConsumerId(1), 2, Settlement::Ack, 61);
+    assert_eq!(deliver(&mut dispatch, "c", 62), "0>1 2>1");
+    dispatch.extend(ConsumerId(1), 3, 70);
+    dispatch.extend(ConsumerId(1), 4, 70);
+    assert_eq!(dispatch.counters().processed_at_ms, Some(61));
+    dispatch.settle(ConsumerId(1), 3, Settlement::Ack, 80);
+    dispatch.extend(ConsumerId(1), 4, 90);
+    assert_eq!(dispatch.counters().processed_at_ms, Some(90));
 }
 
 #[test]

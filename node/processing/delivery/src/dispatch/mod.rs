@@ -137,6 +137,8 @@ pub struct Dispatch<E> {
     counters: Counters,
     /// No event was processed or parked since the last slow or repeated failure.
     has_failed_last: bool,
+    /// The position of the last event whose handler was slow and has then failed. It may hang again.
+    last_slow_failure: Option<u64>,
     /// The number of events that were finished since the last report.
     finished: u64,
 }
@@ -170,6 +172,7 @@ impl<E: Clone> Dispatch<E> {
             replayed: BTreeSet::new(),
             counters: Counters::default(),
             has_failed_last: false,
+            last_slow_failure: None,
             finished: 0,
         }
     }

@@ -75,6 +75,7 @@ impl<E: Clone> Dispatch<E> {
 
     /// Restarts the ack timeout of a delivery, unless it is settled or was taken back.
     pub fn extend(&mut self, consumer: ConsumerId, id: u64, now_ms: u64) {
+        let may_hang = self.last_slow_failure.is_some_and(|it| self.entries.contains_key(&it));
         if let Some(consumer) = self.consumers.get(&consumer)
             && let Some(position) = consumer.in_flight.get(&id)
             && let Some(entry) = self.entries.get_mut(position)
@@ -84,7 +85,7 @@ impl<E: Clone> Dispatch<E> {
             entry.is_slow = true;
             lane.restart_timeout(now_ms);
             // A slow handler is no stall, unless it keeps failing. Events behind a hanging one are extended too.
-            if !self.has_failed_last && !consumer.overdue.contains(&entry.key) {
+            if !self.has_failed_last && !may_hang && !consumer.overdue.contains(&entry.key) {
                 self.counters.processed_at_ms = Some(now_ms);
             }
         }
@@ -152,6 +153,9 @@ impl<E: Clone> Dispatch<E> {
     ) {
         let Some(entry) = self.entries.get_mut(&position) else { return };
         self.has_failed_last |= entry.is_slow || entry.failures > 0;
+        if entry.is_slow {
+            self.last_slow_failure = Some(position);
+        }
         entry.failures += 1;
         entry.record_failure(&reason, now_ms);
         let failures = entry.failures;
