@@ -421,7 +421,9 @@ const fn hint_for_reason(reason: Reason) -> Option<&'static str> {
         Reason::Fenced => "use another endpoint; `reckon status` shows why the member is fenced",
         Reason::DeadlineExceeded => "increase --timeout",
         Reason::OutcomeUnknown => "check whether the change was made before you repeat it",
-        Reason::BackupNotFound => "`reckon backup list` shows all backups",
+        Reason::BackupNotFound => {
+            "`reckon backup list` shows the backups of a store; --cluster-id selects it"
+        }
         Reason::BackupDamaged => {
             "`reckon backup list` shows other backups; `--point id:ID` restores one of them"
         }

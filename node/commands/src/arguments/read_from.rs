@@ -20,7 +20,7 @@ impl FromStr for From {
 
     fn from_str(text: &str) -> Result<Self, String> {
         match text {
-            "start" => return Ok(Self::Start),
+            "start" | "beginning" => return Ok(Self::Start),
             "end" => return Ok(Self::End),
             _ => {}
         }
@@ -57,6 +57,7 @@ mod tests {
     fn read_start_has_four_forms() {
         assert_eq!("7".parse(), Ok(From::At(7)));
         assert_eq!("start".parse(), Ok(From::Start));
+        assert_eq!("beginning".parse(), Ok(From::Start));
         assert_eq!("end".parse(), Ok(From::End));
         assert_eq!("2023-11-14T22:13:20Z".parse(), Ok(From::Time(Moment(1_700_000_000_000_000))));
         assert!(matches!("-1h".parse(), Ok(From::Time(_))));

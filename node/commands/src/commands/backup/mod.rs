@@ -32,8 +32,8 @@ pub struct Backup {
     command: Command,
 }
 
-const NO_BACKUPS: &str =
-    "the location has no backups of the store, as far as the node that answers sees it";
+const NO_BACKUPS: &str = "the location has no backups of the store, as far as the node that answers sees it; \
+    --cluster-id selects another store, such as the origin of a restored one";
 
 const URL_HELP: &str = "The location of the backups: file:///folder, s3://bucket/prefix, \
     gs://bucket/prefix or az://container/prefix. Credentials come from the environment of the node";

@@ -123,11 +123,13 @@ pub fn print_change(
     }
     let name = subscription.definition.as_ref().map_or("", |definition| definition.name.as_str());
     let checkpoint = subscription.checkpoint.clone().unwrap_or_default();
-    output.line(&format!(
-        "{} is {change}; it continues at {}",
-        output::escape_control(name),
-        describe_position(&checkpoint)
-    ))
+    let start = subscription.definition.as_ref().and_then(|it| it.start_from.as_ref());
+    let name = output::escape_control(name);
+    // Until its first checkpoint, a subscription has only its start.
+    if checkpoint == v1::SubscriptionCheckpoint::default() {
+        return output.line(&format!("{name} is {change}; its start: {}", describe_start(start)));
+    }
+    output.line(&format!("{name} is {change}; it continues at {}", describe_position(&checkpoint)))
 }
 
 /// Prints a change that sets where a subscription begins.
@@ -278,6 +280,16 @@ mod tests {
             written.text(),
             "billing is created; it continues at position 12, with 2 unprocessed events before it\n"
         );
+    }
+
+    #[test]
+    fn change_without_checkpoint_names_the_start() {
+        let (mut output, written) = Output::to_memory(Format::Text);
+        let mut subscription = v1::Subscription { checkpoint: None, ..subscription() };
+        let end = v1::StartFrom { kind: Some(start_from::Kind::End(true)) };
+        subscription.definition.as_mut().unwrap().start_from = Some(end);
+        print_change(&subscription, "created", &mut output).unwrap();
+        assert_eq!(written.text(), "billing is created; its start: end\n");
     }
 
     #[test]
