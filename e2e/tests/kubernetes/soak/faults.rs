@@ -2,17 +2,19 @@
 
 use std::{fmt, ops::Range, time::Duration};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use http::StatusCode;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use reckon_e2e::{cluster::Node, kubernetes::OPERATOR_NAMESPACE, wait::wait_until};
+use reckon_e2e::{cluster::Node, wait::wait_until};
 use reckon_testkit::RequestFault;
 use tokio::time::sleep;
 
 use super::{
     installation::Installation,
-    manifests::{APPLICATION, SOURCE, STANDBY},
+    manifests::{APPLICATION, SOURCE, STANDBY, SUBSCRIPTIONS},
+    observer::list_pods,
+    process::Process,
     writers::Activity,
 };
 use crate::{
@@ -85,16 +87,12 @@ impl Fault {
         let follower = format!("{SOURCE}-{}", if leader.ends_with("-1") { 2 } else { 1 });
         let begun = Timestamp::now();
         match self {
-            Self::KillLeader if !leader.ends_with("-0") => kill(fixture, &[&leader]).await?,
-            Self::KillFollower => kill(fixture, &[&follower]).await?,
-            Self::KillStandby => kill(fixture, &[&format!("{STANDBY}-1")]).await?,
-            Self::KillOperators => {
-                kill(fixture, &["--all", "--namespace", OPERATOR_NAMESPACE]).await?;
-            }
-            Self::KillSink => {
-                kill(fixture, &["--selector=app.kubernetes.io/component=sink"]).await?
-            }
-            Self::KillSidecar => kill(fixture, &[&format!("{APPLICATION}-0")]).await?,
+            Self::KillLeader if !leader.ends_with("-0") => kill(fixture, &leader).await?,
+            Self::KillFollower => kill(fixture, &follower).await?,
+            Self::KillStandby => kill(fixture, &format!("{STANDBY}-1")).await?,
+            Self::KillOperators => kill(fixture, "reckon-operator").await?,
+            Self::KillSink => kill(fixture, &format!("{}-sink", SUBSCRIPTIONS[1])).await?,
+            Self::KillSidecar => kill(fixture, APPLICATION).await?,
             Self::KillLeader | Self::DisconnectLeader => disconnect(fixture, &leader).await?,
             Self::DisconnectFollower => disconnect(fixture, &follower).await?,
             Self::CrashNodeOfLeader => {
@@ -142,10 +140,17 @@ async fn find_node<'a>(fixture: &'a Fixture, member: &str) -> Result<&'a Node> {
     fixture.local_cluster()?.node_of(pod.with_context(|| format!("{member} has no pod"))?)
 }
 
-/// `pods` are the arguments of kubectl that select them.
-async fn kill(fixture: &Fixture, pods: &[&str]) -> Result<()> {
-    let delete = ["delete", "pods", "--force", "--grace-period=0", "--wait=false"];
-    fixture.kubectl(&[&delete, pods].concat()).await?;
+/// Kills the pods whose names begin with `prefix`. Even a forced deletion would first let them shut down. They are deleted
+/// afterwards, because the kubelet delays each further restart of a container longer.
+async fn kill(fixture: &Fixture, prefix: &str) -> Result<()> {
+    let mut pods = list_pods(fixture).await?;
+    pods.retain(|pod| pod.name_any().starts_with(prefix));
+    let processes = Process::list(&pods)?;
+    ensure!(!processes.is_empty(), "no pod {prefix} runs");
+    processes.iter().try_for_each(Process::kill)?;
+    for pod in &pods {
+        fixture.kubernetes.kill_pod(&pod.namespace().unwrap_or_default(), &pod.name_any()).await?;
+    }
     sleep(DURATION).await;
     Ok(())
 }

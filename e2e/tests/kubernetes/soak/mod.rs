@@ -9,6 +9,7 @@ mod installation;
 mod logs;
 mod manifests;
 mod observer;
+mod process;
 mod record;
 mod usage;
 mod writers;

@@ -111,7 +111,8 @@ impl<'a> Observer<'a> {
     }
 }
 
-async fn list_pods(fixture: &Fixture) -> Result<Vec<Pod>> {
+/// The pods of all namespaces.
+pub async fn list_pods(fixture: &Fixture) -> Result<Vec<Pod>> {
     let pods: Api<Pod> = Api::all(fixture.kubernetes.client());
     Ok(pods.list(&ListParams::default()).await?.items)
 }

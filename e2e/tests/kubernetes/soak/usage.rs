@@ -7,7 +7,10 @@ use k8s_openapi::{api::core::v1::Pod, jiff::Timestamp};
 use kube::ResourceExt;
 use reckon_e2e::kubernetes::STORE_LABEL;
 
-use super::manifests::{SOURCE, STANDBY};
+use super::{
+    manifests::{SOURCE, STANDBY},
+    process::Process,
+};
 
 /// The most that the last third may use, as a multiple of the middle third.
 const GROWTH_MAX: f64 = 1.2;
@@ -48,9 +51,12 @@ impl Usage {
     pub fn measure(&mut self, pods: &[Pod]) -> Result<()> {
         let at = Timestamp::now();
         let mut largest = BTreeMap::<String, [u32; QUANTITIES.len()]>::new();
-        for process in fs::read_dir("/proc")?.flatten().map(|entry| entry.path()) {
-            let Some(kind) = find_kind(&process, pods) else { continue };
-            let Some(values) = read_values(&process) else { continue };
+        for process in Process::list(pods)? {
+            let Some(values) = read_values(&process.folder()) else { continue };
+            let store = process.pod.labels().get(STORE_LABEL);
+            let kind =
+                store.filter(|_| process.program == "reckon-node").unwrap_or(&process.program);
+            let kind = kind.clone();
             for (largest, value) in largest.entry(kind).or_default().iter_mut().zip(values) {
                 *largest = value.max(*largest);
             }
@@ -97,17 +103,6 @@ impl fmt::Display for Growth {
         let Self { kind, quantity, middle, last } = self;
         write!(formatter, "{kind}: {middle}, then {last} {quantity}: {:.2} times", self.ratio())
     }
-}
-
-/// `None` unless the process is a program of Reckon in one of these pods.
-fn find_kind(process: &Path, pods: &[Pod]) -> Option<String> {
-    let program = fs::read_to_string(process.join("comm")).ok()?.trim_end().to_owned();
-    if !program.starts_with("reckon") {
-        return None;
-    }
-    let cgroups = fs::read_to_string(process.join("cgroup")).ok()?;
-    let pod = pods.iter().find(|pod| pod.uid().is_some_and(|uid| cgroups.contains(&uid)))?;
-    if program == "reckon-node" { pod.labels().get(STORE_LABEL).cloned() } else { Some(program) }
 }
 
 /// `None` if the process has ended.
