@@ -27,6 +27,9 @@ const CLASS: &str = include_str!("../../../../charts/production/store/storage-cl
 /// Short enough for many passes in a run.
 const RETENTION_INTERVAL_MS: u64 = 45_000;
 
+/// The size of each cache of a node. With the defaults, they would fill during the whole run, like a leak.
+const CACHE_BYTES: u64 = 1 << 20;
+
 /// The objects that the stores and subscriptions need.
 pub fn prerequisites(master_key: &str, setup: &str) -> Result<Value> {
     let mut class: Value = serde_saphyr::from_str(CLASS)?;
@@ -52,7 +55,10 @@ pub fn source() -> Result<Value> {
         json!({ "masterKeySecret": "master-keys", "streams": [{ "prefix": "orders-" }] });
     let rule = json!({ "pattern": "clicks-*", "maxEvents": CLICKS_KEPT, "requireSnapshot": false });
     spec["retention"] = json!({ "rules": [rule] });
-    spec["config"] = json!({ "storage": { "retention_interval_ms": RETENTION_INTERVAL_MS } });
+    spec["config"] = json!({
+        "log": { "cache_bytes": CACHE_BYTES },
+        "storage": { "cache_bytes": CACHE_BYTES, "retention_interval_ms": RETENTION_INTERVAL_MS },
+    });
     Ok(store)
 }
 
