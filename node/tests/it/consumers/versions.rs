@@ -14,6 +14,7 @@ use reckon_api::client::{ConsumerOptions, Expect, Settlement};
 use reckon_api::v1;
 use reckon_node::engine::FeatureLevel;
 use reckon_testkit::{Store, eventually, read_all};
+use tonic::Code;
 
 use crate::client_calls::{all_events, create, event};
 
@@ -59,11 +60,43 @@ async fn feature_levels(store: &Store) -> BTreeSet<u32> {
     levels
 }
 
+fn earlier_program() -> PathBuf {
+    PathBuf::from(std::env::var_os(EARLIER_PROGRAM_VARIABLE).expect(EARLIER_PROGRAM_VARIABLE))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs EARLIER_RECKON_NODE, the path of reckon-node of an earlier release"]
+async fn earlier_voters_confirm_reads_of_this_leader() {
+    let mut store = Store::prepare(3, 3, &[]);
+    for node in &mut store.nodes[1..] {
+        node.program = earlier_program();
+    }
+    for node in &mut store.nodes {
+        node.start();
+    }
+    let (client, leader) = (store.connect(), &store.nodes[0]);
+    eventually("the node of this release leads", || async {
+        if store.ready().await == 0 {
+            return Some(());
+        }
+        let _ = client.transfer_leader(leader.status().await.ok()?.node_id).await;
+        None
+    })
+    .await;
+    client.append_to("orders", Expect::Any, vec![event("Tested", "{}")]).await.expect("an append");
+
+    store.nodes[1].pause();
+    let read = read_all(leader).await.expect("one earlier voter completes the quorum");
+    assert!(read.iter().any(|event| event.stream_id == "orders"), "{read:?}");
+    store.nodes[2].pause();
+    let refusal = read_all(leader).await.expect_err("no voter confirms the leader");
+    assert_eq!(refusal.code(), Code::Unavailable, "{refusal}");
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 #[ignore = "needs EARLIER_RECKON_NODE, the path of reckon-node of an earlier release"]
 async fn rolling_upgrade_and_downgrade_interrupt_no_clients() {
-    let earlier =
-        PathBuf::from(std::env::var_os(EARLIER_PROGRAM_VARIABLE).expect(EARLIER_PROGRAM_VARIABLE));
+    let earlier = earlier_program();
     let mut store = Store::prepare(3, 3, &[]);
     let current = store.nodes[0].program.clone();
     for node in &mut store.nodes {

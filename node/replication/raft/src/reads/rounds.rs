@@ -6,9 +6,7 @@ use std::sync::Arc;
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use openraft::ReadPolicy;
 use openraft::async_runtime::watch::WatchReceiver as _;
-use openraft::errors::{LinearizableReadError, RaftError};
 use reckon_api::{Reason, v1};
 use reckon_base::{limits, pace};
 use tokio::sync::mpsc;
@@ -107,11 +105,9 @@ impl Rounds {
             tokio::select! {
                 biased;
                 Some(answered) = asked.next() => {
-                    let Some((voter, line)) = answered else {
-                        return Box::pin(self.confirm_by_heartbeats()).await;
-                    };
+                    let (voter, line) = answered.ok_or(ReadIndexError::NoQuorum)?;
                     confirmed.push(voter);
-                    lines.insert(voter, line);
+                    lines.extend(line.map(|line| (voter, line)));
                 }
                 () = &mut slow, if !others.is_empty() => asked.extend(others.drain(..).map(&mut ask)),
                 else => return Err(ReadIndexError::NoQuorum),
@@ -131,39 +127,47 @@ impl Rounds {
         }
     }
 
-    /// Asks a voter until it has the vote of the claim. `None`: its version lacks the call.
+    /// Asks a voter until it has the vote of the claim. `None`: it is no member.
     async fn wait_for_vote(
         &self,
         claim: &Claim,
         voter: u64,
         mut open: Option<Line>,
-    ) -> Option<(u64, Line)> {
+    ) -> Option<(u64, Option<Line>)> {
         let address = &claim.membership.get_node(&voter)?.peer_address;
         loop {
             let envelope = Some(self.source.envelope(voter));
             let request = v1::ConfirmRequest { envelope, ..Default::default() };
             match lines::ask(open.take(), &self.connections, address, request).await {
                 Ok((line, answer)) if answer.vote == Some(wire::vote_to_wire(&claim.vote)) => {
-                    return Some((voter, line));
+                    return Some((voter, Some(line)));
                 }
-                Err(status) if status.code() == Code::Unimplemented => return None,
-                _ => sleep(limits::PEER_RETRY_DELAY).await,
+                Err(status) if status.code() == Code::Unimplemented => {
+                    if self.accepts_heartbeat(claim, voter, address).await {
+                        return Some((voter, None));
+                    }
+                }
+                _ => {}
             }
+            sleep(limits::PEER_RETRY_DELAY).await;
         }
     }
 
-    /// For a store with a voter of a release up to 0.2.3.
-    async fn confirm_by_heartbeats(&self) -> Result<u64, ReadIndexError> {
-        match self.source.raft.get_read_linearizer(ReadPolicy::ReadIndex).await {
-            Ok(linearizer) => Ok(linearizer.read_log_id().index()),
-            Err(RaftError::APIError(LinearizableReadError::ForwardToLeader(_))) => {
-                Err(ReadIndexError::NotLeader)
-            }
-            Err(RaftError::APIError(LinearizableReadError::QuorumNotEnough(_))) => {
-                Err(ReadIndexError::NoQuorum)
-            }
-            Err(RaftError::Fatal(_)) => Err(ReadIndexError::Stopped),
+    /// For a voter of a release up to 0.2.3, which lacks `Confirm`. The heartbeats of openraft would not do: it can take
+    /// an earlier answer for that of a later heartbeat.
+    async fn accepts_heartbeat(&self, claim: &Claim, voter: u64, address: &str) -> bool {
+        let Ok(mut client) = self.connections.control(address) else { return false };
+        if self.source.advance.is_muted(claim.vote.leader_id.term) {
+            return false;
         }
+        let (envelope, vote) = (self.source.envelope(voter), wire::vote_to_wire(&claim.vote));
+        let request = v1::ReplicateRequest {
+            envelope: Some(envelope),
+            vote: Some(vote),
+            ..Default::default()
+        };
+        let Ok(answer) = Box::pin(client.heartbeat(request)).await else { return false };
+        matches!(wire::stream_result_from_wire(answer.into_inner()), Ok(Ok(_)))
     }
 
     /// Requests the index from the leader.
