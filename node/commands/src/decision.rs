@@ -105,14 +105,14 @@ impl Decision {
         };
         let status = client.ask_first_when_up(|endpoint| client.status(endpoint)).await?;
         if status.node_id == 0 {
-            return Err(Failure::DecisionRefused {
+            return Err(Failure::Finding {
                 message: format!("the node at {endpoint} is not a member of a store"),
                 hint: "wait until it has joined, or use another endpoint",
             });
         }
         if self != Self::Fence && status.fence.is_none() {
             let epoch = status.epoch;
-            return Err(Failure::DecisionRefused {
+            return Err(Failure::Finding {
                 message: match status.recovery {
                     Some(_) => format!(
                         "the store already continues with the member at {endpoint}, since epoch {epoch}"
@@ -132,7 +132,7 @@ impl Decision {
                 Ok(None)
             }
             Some(given) if *given == subject.nonce => Ok(Some(subject)),
-            Some(given) => Err(Failure::DecisionRefused {
+            Some(given) => Err(Failure::Finding {
                 message: format!(
                     "the nonce `{given}` does not match the current state of the member at {endpoint}"
                 ),

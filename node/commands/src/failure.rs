@@ -46,10 +46,10 @@ pub enum Failure {
     /// The store did not reach the wanted state in time.
     #[error("the store is not {wanted} after {} ms: {last}", waited.as_millis())]
     WaitTimeout { wanted: &'static str, waited: Duration, last: String },
-    /// A decision about a member was not carried out: the member is in the wrong state, or its state has changed since
-    /// it was shown. Also an event that fails its validation or its upcast.
+    /// The command fails because of what the answers show, such as a member in the wrong state, an invalid event or a
+    /// split brain.
     #[error("{message}")]
-    DecisionRefused { message: String, hint: &'static str },
+    Finding { message: String, hint: &'static str },
     /// The API server refused the request or is unavailable.
     #[cfg(feature = "kubectl")]
     #[error("{message}")]
@@ -183,7 +183,7 @@ impl Failure {
             Self::Cluster { retryable: true, .. } => EXIT_UNAVAILABLE,
             #[cfg(feature = "kubectl")]
             Self::Cluster { .. } => EXIT_REFUSED,
-            Self::DecisionRefused { .. }
+            Self::Finding { .. }
             | Self::Source { .. }
             | Self::SinkGone { .. }
             | Self::Interrupted { .. }
@@ -243,7 +243,7 @@ impl Failure {
     fn hint(&self) -> Option<String> {
         match self {
             Self::Usage { hint, .. } => hint.map(str::to_owned),
-            Self::DecisionRefused { hint, .. } => Some((*hint).to_owned()),
+            Self::Finding { hint, .. } => Some((*hint).to_owned()),
             Self::Client(error) => hint_for(error),
             Self::Hinted { hint, .. } => Some(hint.clone()),
             Self::Import { source, line, .. } => match source.as_ref() {

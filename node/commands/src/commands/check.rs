@@ -71,7 +71,7 @@ fn fail_unless_serving(result: v1::ConsistencyResult) -> Result<(), Failure> {
         v1::ConsistencyResult::NoQuorum => {
             Err(Failure::refused(Reason::NoQuorum, "the store has no quorum".to_owned()))
         }
-        v1::ConsistencyResult::SplitBrain => Err(Failure::DecisionRefused {
+        v1::ConsistencyResult::SplitBrain => Err(Failure::Finding {
             message: "the members have different histories (split brain)".to_owned(),
             hint: "stop the clients, and keep all volumes until you know which history counts",
         }),

@@ -134,7 +134,7 @@ impl Scavenge {
             return output.notice(&format!("selected events of {streams} remain"));
         }
         output.flush()?;
-        Err(Failure::DecisionRefused {
+        Err(Failure::Finding {
             message: format!("not all selected events were removed{}", describe_kept(&kept)),
             hint: match kept.reason() {
                 v1::KeptReason::NoSnapshot => {

@@ -355,7 +355,7 @@ fn report(output: &mut Output, fields: &Value, line: &str) -> Result<(), Failure
 
 fn refused(message: &str) -> Failure {
     let hint = "`reckon schema get` shows the definition of a version";
-    Failure::DecisionRefused { message: escape_control(message), hint }
+    Failure::Finding { message: escape_control(message), hint }
 }
 
 /// Reads a text or a file. Line ends are converted, so that a definition is the same from every checkout.

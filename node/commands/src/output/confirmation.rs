@@ -49,7 +49,7 @@ impl Confirmation {
         if read.is_ok() && matches!(answer.trim().to_lowercase().as_str(), "y" | "yes") {
             return Ok(());
         }
-        Err(Failure::DecisionRefused {
+        Err(Failure::Finding {
             message: "not confirmed: nothing was changed".to_owned(),
             hint: "answer `y`, or add --yes",
         })

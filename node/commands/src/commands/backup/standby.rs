@@ -117,7 +117,7 @@ async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
                 }
                 let now_us = u64::try_from(jiff::Timestamp::now().as_microsecond()).unwrap_or(0);
                 output.notices(silence_notice(&endpoint, &status, now_us))?;
-                (!status.error.is_empty()).then(|| Failure::DecisionRefused {
+                (!status.error.is_empty()).then(|| Failure::Finding {
                     message: format!("{endpoint} does not advance, or cannot be promoted"),
                     hint: "its status above names the cause",
                 })
@@ -181,7 +181,7 @@ async fn promote(
                 "repeat it later, or with --approve-loss and the nonce; the request ends with this command, unless a \
                  write without an answer has reached the location: `reckon standby status` shows that"
             };
-            return Err(Failure::DecisionRefused { message, hint });
+            return Err(Failure::Finding { message, hint });
         }
         if std::mem::replace(&mut reached, (standby.position, standby.bytes_done)) != reached
             && standby.error.is_empty()
@@ -195,7 +195,7 @@ async fn promote(
                 "repeat it once this cause is gone; the request ends with this command, unless a write without an \
                  answer has reached the location: `reckon standby status` shows that"
             };
-            return Err(Failure::DecisionRefused { message: printed.line(), hint });
+            return Err(Failure::Finding { message: printed.line(), hint });
         }
         progress.show(|| printed.line());
         sleep(POLL_INTERVAL).await;

@@ -141,7 +141,7 @@ impl ExportFenced {
         let (mut fenced, others): (Vec<_>, Vec<_>) =
             statuses.partition(|(_, it)| it.fence.is_some());
         fenced.retain(|(_, it)| self.member.is_none_or(|id| id == it.node_id));
-        let refuse = |message: String, hint| Err(Failure::DecisionRefused { message, hint });
+        let refuse = |message: String, hint| Err(Failure::Finding { message, hint });
         let Some((endpoint, member)) = fenced.pop() else {
             let id = self.member.map(|id| format!(" with id {id}")).unwrap_or_default();
             return refuse(

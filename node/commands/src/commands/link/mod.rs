@@ -224,6 +224,6 @@ async fn wait(client: &Client, name: &str) -> Result<v1::Link, Failure> {
                 continue;
             }
         };
-        return Err(Failure::DecisionRefused { message, hint });
+        return Err(Failure::Finding { message, hint });
     }
 }

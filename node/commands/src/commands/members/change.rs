@@ -166,7 +166,7 @@ impl<'a> Change<'a> {
         };
         let waited = self.client.options().deadline.as_millis();
         let message = format!("member {learner} is still a learner after {waited} ms: it {state}");
-        Failure::DecisionRefused { message, hint }
+        Failure::Finding { message, hint }
     }
 }
 

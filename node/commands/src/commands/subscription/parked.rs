@@ -81,7 +81,7 @@ impl Events {
         if found >= named {
             return Ok(());
         }
-        Err(Failure::DecisionRefused {
+        Err(Failure::Finding {
             message: format!(
                 "no event is parked at {} of the positions {:?}",
                 named - found,

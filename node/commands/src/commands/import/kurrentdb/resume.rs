@@ -63,7 +63,7 @@ pub(crate) async fn last_common(
 }
 
 fn foreign(event: &v1::Event) -> Failure {
-    Failure::DecisionRefused {
+    Failure::Finding {
         message: format!(
             "version {} of stream `{}` is in the store, but not in this database",
             event.version, event.stream_id
