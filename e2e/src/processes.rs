@@ -129,27 +129,33 @@ fn kill_marked(mark: &[u8], exact: bool) -> Result<()> {
     let begun = Instant::now();
     loop {
         // A process can start another one while it is killed, so search again until none is left.
-        let dying: Vec<OwnedFd> = find_marked(mark, exact)
+        let dying: Vec<(Pid, OwnedFd)> = find_marked(mark, exact)
             .into_iter()
             .filter_map(|pid| {
                 let handle = pidfd_open(pid, PidfdFlags::empty()).ok()?;
                 // The kernel may have reused the PID before the handle was opened, so check the mark again.
-                has_mark(pid, mark, exact).then_some(handle)
+                has_mark(pid, mark, exact).then_some((pid, handle))
             })
             .collect();
         if dying.is_empty() {
             return Ok(());
         }
-        for handle in &dying {
+        for (_, handle) in &dying {
             // This fails only if the process has already ended.
             let _ended = pidfd_send_signal(handle, Signal::KILL);
         }
-        for handle in &dying {
+        for (pid, handle) in &dying {
             let left = EXIT_LIMIT.saturating_sub(begun.elapsed());
             let left = Timespec::try_from(left).expect("seconds fit");
             let mut events = [PollFd::new(handle, PollFlags::IN)];
             if poll(&mut events, Some(&left)).unwrap_or(0) == 0 {
-                bail!("a killed process has not ended after {} s", EXIT_LIMIT.as_secs());
+                let read = |file: &str| fs::read_to_string(format!("/proc/{pid}/{file}"));
+                bail!(
+                    "the killed process {pid} ({}) has not ended after {} s; it waits in {}",
+                    read("comm").unwrap_or_default().trim(),
+                    EXIT_LIMIT.as_secs(),
+                    read("wchan").unwrap_or_default()
+                );
             }
         }
     }

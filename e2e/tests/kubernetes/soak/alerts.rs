@@ -17,11 +17,15 @@ use crate::suite::SOON;
 const COMPONENTS: [&str; 2] = ["node", "operator"];
 
 /// Each has a result only if the alerts have their data.
-const PROOFS: [&str; 3] = [
+const PROOFS: [&str; 4] = [
     r#"reckon_raft_role{role="leader", namespace!="", store!=""} == 1"#,
     "reckon_operator_leading == 1",
-    "prometheus_rule_group_rules > 0",
+    r#"prometheus_rule_group_rules{rule_group=~".*alerts.yaml.*"} > 0"#,
+    r#"ALERTS{alertname="Canary"}"#,
 ];
+
+/// An alert that always fires. It shows that the soak notices alerts.
+const CANARY: &str = "Canary";
 
 pub struct Prometheus {
     _process: Child,
@@ -40,13 +44,15 @@ impl Prometheus {
         let address = format!("127.0.0.1:{}", ports.numbers[0]);
         let configuration = json!({
             "global": { "scrape_interval": "5s", "evaluation_interval": "5s" },
-            "rule_files": [workspace().join("charts/reckon/files/alerts.yaml")],
+            "rule_files": [workspace().join("charts/reckon/files/alerts.yaml"), "canary.yml"],
             "scrape_configs": [
                 { "job_name": "pods", "file_sd_configs": [{ "files": ["targets.json"] }] },
                 { "job_name": "prometheus", "static_configs": [{ "targets": [address] }] },
             ],
         });
         fs::write(folder.path().join("prometheus.yml"), configuration.to_string())?;
+        let canary = json!({ "name": CANARY, "rules": [{ "alert": CANARY, "expr": "vector(1)" }] });
+        fs::write(folder.path().join("canary.yml"), json!({ "groups": [canary] }).to_string())?;
         let mut command = Command::new("prometheus");
         command
             .args(["--config.file=prometheus.yml", "--storage.tsdb.path=data"])
@@ -70,6 +76,9 @@ impl Prometheus {
             Ok(Some(()))
         })
         .await?;
+        prometheus.read_alerts().await?;
+        let canaries = prometheus.alerts.extract_if(.., |alert| alert.text.contains(CANARY));
+        ensure!(canaries.count() == 1, "the alert {CANARY} was not noticed");
         Ok(prometheus)
     }
 

@@ -24,7 +24,7 @@ use tempfile::TempDir;
 use uuid::Uuid;
 
 use super::{
-    manifests::{self, APPLICATION, EXAMPLE, RESTORED, SOURCE, STANDBY, SUBSCRIPTIONS},
+    manifests::{self, APPLICATION, RESTORED, SOURCE, STANDBY, SUBSCRIPTIONS},
     writers::Clients,
 };
 use crate::{
@@ -184,8 +184,7 @@ impl<'a> Installation<'a> {
     }
 
     async fn install_charts(&self, path: impl Fn(&str) -> PathBuf) -> Result<()> {
-        let values =
-            fs::read_to_string(workspace().join("charts").join(EXAMPLE).join("values.yaml"))?;
+        let values = fs::read_to_string(workspace().join("charts/production/values.yaml"))?;
         let folder = tempfile::tempdir()?;
         let file = folder.path().join("values.yaml");
         fs::write(&file, values.replace("registry.example.com/reckon", REGISTRY))?;

@@ -17,9 +17,6 @@ pub const SUBSCRIPTIONS: [&str; 2] = ["billing", "orders-v1"];
 /// The `StatefulSet` and the account of the application.
 pub const APPLICATION: &str = "checkout";
 
-/// The folder of the example, in the charts.
-pub const EXAMPLE: &str = "production";
-
 const STORE: &str = include_str!("../../../../charts/production/store/store.yaml");
 const BILLING: &str = include_str!("../../../../charts/production/store/subscription.yaml");
 const CLASS: &str = include_str!("../../../../charts/production/store/storage-class.yaml");

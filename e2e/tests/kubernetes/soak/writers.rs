@@ -4,9 +4,10 @@
 //! may not retry ends the soak.
 
 use std::{
+    collections::BTreeMap,
     fmt,
     sync::{
-        Arc,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
     time::{Duration, Instant},
@@ -67,8 +68,8 @@ pub struct Writers {
 #[derive(Clone, Default)]
 pub struct Activity {
     orders: Arc<[AtomicU64; WRITERS]>,
-    /// Of each writer, since it was last displayed.
-    longest_calls_ms: Arc<[AtomicU64; WRITERS]>,
+    /// Of each kind of call, since it was last displayed.
+    longest_calls: Arc<Mutex<BTreeMap<&'static str, Duration>>>,
 }
 
 struct Writer {
@@ -150,6 +151,11 @@ impl Activity {
         .await
     }
 
+    fn record_call(&self, kind: &'static str, took: Duration) {
+        let mut calls = self.longest_calls.lock().expect("no holder panics");
+        calls.entry(kind).and_modify(|longest| *longest = took.max(*longest)).or_insert(took);
+    }
+
     fn orders(&self) -> [u64; WRITERS] {
         self.orders.each_ref().map(|orders| orders.load(Ordering::Relaxed))
     }
@@ -158,8 +164,8 @@ impl Activity {
 impl fmt::Display for Activity {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let orders: u64 = self.orders().iter().sum();
-        let longest = self.longest_calls_ms.each_ref().map(|it| it.swap(0, Ordering::Relaxed));
-        write!(formatter, "{orders} orders; longest call of each writer: {longest:?} ms")
+        let longest = std::mem::take(&mut *self.longest_calls.lock().expect("no holder panics"));
+        write!(formatter, "{orders} orders; longest calls: {longest:.1?}")
     }
 }
 
@@ -190,9 +196,14 @@ impl Writer {
         if fate == Fate::Deleted {
             let expectation = Some(Expect::Version(ORDER.len() as u64 - 1).to_message());
             let request = &DeleteRequest { stream_id: name.to_owned(), expectation };
-            self.retry(|it| async move { Ok(it.direct.delete(request.clone()).await?) }).await?;
+            self.retry(
+                "deletion",
+                |it| async move { Ok(it.direct.delete(request.clone()).await?) },
+            )
+            .await?;
         } else if fate == Fate::Erased {
-            self.retry(|it| async move { Ok(it.direct.erase_stream(name).await?) }).await?;
+            self.retry("erasure", |it| async move { Ok(it.direct.erase_stream(name).await?) })
+                .await?;
         }
         Ok(order)
     }
@@ -203,7 +214,7 @@ impl Writer {
             ids.push(event.event_id.clone());
             Ok(())
         });
-        let folded = self.retry(|clients| async move {
+        let folded = self.retry("read", |clients| async move {
             self.client(&clients).fold(name, ids).await.map_err(|error| match error {
                 FoldError::Call(error) => error.into(),
                 other => anyhow!(other),
@@ -227,7 +238,7 @@ impl Writer {
         event.event_id = Some(Uuid::new_v4().to_string());
         let expect = version.checked_sub(1).map_or(Expect::NoStream, Expect::Version);
         let sent = &event;
-        let answer = self.retry(|clients| async move {
+        let answer = self.retry("append", |clients| async move {
             Ok(self.client(&clients).append_to(name, expect, vec![sent.clone()]).await?)
         });
         let stored = answer.await?.streams[0].last_version;
@@ -240,7 +251,7 @@ impl Writer {
         if self.number.is_multiple_of(2) { &clients.direct } else { &clients.through_sidecar }
     }
 
-    async fn retry<T, F>(&self, call: impl Fn(Arc<Clients>) -> F) -> Result<T>
+    async fn retry<T, F>(&self, kind: &'static str, call: impl Fn(Arc<Clients>) -> F) -> Result<T>
     where
         F: Future<Output = Result<T>>,
     {
@@ -252,8 +263,7 @@ impl Writer {
             sleep(PAUSE).await;
             let error = outcome.as_ref().err().and_then(anyhow::Error::downcast_ref);
             if !error.is_some_and(Error::retryable) || took > READY_LIMIT {
-                let took_ms = u64::try_from(took.as_millis())?;
-                self.activity.longest_calls_ms[self.number].fetch_max(took_ms, Ordering::Relaxed);
+                self.activity.record_call(kind, took);
                 return outcome;
             }
         }
