@@ -142,14 +142,14 @@ impl Rounds {
                 Ok((line, answer)) if answer.vote == Some(wire::vote_to_wire(&claim.vote)) => {
                     return Some((voter, Some(line)));
                 }
-                Err(status) if status.code() == Code::Unimplemented => {
-                    if self.accepts_heartbeat(claim, voter, address).await {
-                        return Some((voter, None));
-                    }
+                Err(status)
+                    if status.code() == Code::Unimplemented
+                        && self.accepts_heartbeat(claim, voter, address).await =>
+                {
+                    return Some((voter, None));
                 }
-                _ => {}
+                _ => sleep(limits::PEER_RETRY_DELAY).await,
             }
-            sleep(limits::PEER_RETRY_DELAY).await;
         }
     }
 
