@@ -1,7 +1,8 @@
 //! Linearizable reads by read index (Raft dissertation, §6.4). The leader names its last commit, and a quorum of the
 //! voters shows afterwards that it has no newer vote. One such round serves all reads that waited for it on a member.
 //!
-//! Leases are not used: they rely on clocks. Heartbeats are not used: each passes the core of Raft on every member.
+//! Leases are not used: they rely on clocks. Only voters up to 0.2.3 are asked by a heartbeat, which passes their core of
+//! Raft.
 
 mod lines;
 mod rounds;
