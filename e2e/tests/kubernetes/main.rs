@@ -137,7 +137,7 @@ const RELEASE_TESTS: &[Test] = tests![
     Namespace: meshes::injected_container_hides_no_rollout_or_failure,
     Namespace: operations::broken_image_stops_rollout_after_one_pod,
     Namespace: operations::hibernated_store_resumes_with_all_events,
-    Namespace: maintenance::volumes_grow_without_pod_replacement,
+    Namespace: maintenance::volumes_grow_in_place_and_shrink_by_moving,
     Machine: scaling::store_scales_to_seven_voters_under_load,
     Machine: memory::small_memory_limit_never_kills_a_node,
     Machine: many_resources::operator_manages_a_thousand_subscriptions,

@@ -1,5 +1,5 @@
-//! Tests maintenance and losses: nodes are drained, volumes grow or are lost, nodes are deleted, and operators are
-//! killed.
+//! Tests maintenance and losses: nodes are drained, volumes are resized or lost, nodes are deleted, and operators
+//! are killed.
 
 use std::{
     sync::Arc,
@@ -18,6 +18,7 @@ use tokio::sync::Mutex;
 
 use crate::{
     failures::{leader, report_append_gap, wait_for_appends},
+    moves::MOVE_LIMIT,
     operations::{patch_store, ready_reason},
     remediation::lose_volumes,
     suite::{Fixture, READY_LIMIT, SOON, manifest},
@@ -141,7 +142,25 @@ pub async fn store_scales_while_operators_are_killed(fixture: Arc<Fixture>) -> R
     Ok(())
 }
 
-pub async fn volumes_grow_without_pod_replacement(fixture: Arc<Fixture>) -> Result<()> {
+/// Waits until the store is ready, and its three volumes and its claim template have this size.
+async fn wait_for_volumes(fixture: &Fixture, size: &str, limit: Duration) -> Result<()> {
+    wait_until(&format!("the volumes have {size}"), limit, || async {
+        let sizes = "--output=jsonpath={.items[*].status.capacity.storage}";
+        let claims = fixture.kubectl(&["get", "pvc", sizes]).await?;
+        let template = "{.spec.volumeClaimTemplates[0].spec.resources.requests.storage}";
+        let template = format!("--output=jsonpath={template}");
+        let set = ["get", "statefulset", "orders", "--ignore-not-found", &template];
+        let template = fixture.kubectl(&set).await?;
+        let store = fixture.kubernetes.store(&fixture.namespace, "orders").await?;
+        let reported = ready_reason(&store) == Some("AllMembersReady")
+            && condition(&store, "StorageReady") == Some("True");
+        let resized = claims.split_whitespace().eq([size; 3]) && template.trim() == size;
+        Ok((reported && resized).then_some(()))
+    })
+    .await
+}
+
+pub async fn volumes_grow_in_place_and_shrink_by_moving(fixture: Arc<Fixture>) -> Result<()> {
     fixture.ready_store("orders", 3).await?;
     let (client, _endpoint) = fixture.client("orders").await?;
     let ledger = Arc::new(Ledger::default());
@@ -150,21 +169,7 @@ pub async fn volumes_grow_without_pod_replacement(fixture: Arc<Fixture>) -> Resu
     let before = pod_uids(&fixture).await?;
     let from = Instant::now();
     patch_store(&fixture, r#"{"spec":{"storage":{"size":"2Gi"}}}"#).await?;
-    writers
-        .during(wait_until("the volumes are larger", READY_LIMIT, || async {
-            let sizes = "--output=jsonpath={.items[*].status.capacity.storage}";
-            let claims = fixture.kubectl(&["get", "pvc", sizes]).await?;
-            let template = "{.spec.volumeClaimTemplates[0].spec.resources.requests.storage}";
-            let template = format!("--output=jsonpath={template}");
-            let set = ["get", "statefulset", "orders", "--ignore-not-found", &template];
-            let template = fixture.kubectl(&set).await?;
-            let store = fixture.kubernetes.store(&fixture.namespace, "orders").await?;
-            let reported = ready_reason(&store) == Some("AllMembersReady")
-                && condition(&store, "StorageReady") == Some("True");
-            let grown = claims.trim() == "2Gi 2Gi 2Gi" && template.trim() == "2Gi";
-            Ok((reported && grown).then_some(()))
-        }))
-        .await?;
+    writers.during(wait_for_volumes(&fixture, "2Gi", READY_LIMIT)).await?;
     ensure!(pod_uids(&fixture).await? == before, "pods were replaced");
     writers.during(wait_for_appends(&ledger, APPENDS)).await?;
     let grown = format!("volumes grown after {:.0} s", from.elapsed().as_secs_f64());
@@ -178,18 +183,9 @@ pub async fn volumes_grow_without_pod_replacement(fixture: Arc<Fixture>) -> Resu
         }))
         .await?;
     writers.during(wait_for_ready_members(&fixture, 3)).await?;
-    let smaller = [
-        "patch",
-        "evs",
-        "orders",
-        "--type=merge",
-        "--patch",
-        r#"{"spec":{"storage":{"size":"1Gi"}}}"#,
-    ];
-    ensure!(
-        fixture.kubectl(&smaller).await.is_err(),
-        "the API server accepted a smaller volume size"
-    );
+    // No volume can shrink, so the members move to new ones.
+    patch_store(&fixture, r#"{"spec":{"storage":{"size":"1Gi"}}}"#).await?;
+    writers.during(wait_for_volumes(&fixture, "1Gi", MOVE_LIMIT)).await?;
     writers.finish().await?;
     verify(&client, &ledger).await?;
     Ok(())

@@ -20,7 +20,7 @@ use crate::{
     suite::{Fixture, manifest},
 };
 
-const MOVE_LIMIT: Duration = Duration::from_mins(10);
+pub const MOVE_LIMIT: Duration = Duration::from_mins(10);
 
 /// Less than the deadline of a client's call.
 const APPEND_GAP_MAX: Duration = Duration::from_secs(5);
