@@ -40,23 +40,16 @@ const READY: &str = r#"reckon_operator_subscriptions{condition="Ready",status="T
 const STORE_RECONCILES: &str = r#"reckon_operator_reconciles_total{kind="EventStore""#;
 const SUBSCRIPTION_RECONCILES: &str = r#"reckon_operator_reconciles_total{kind="Subscription""#;
 
-/// Makes the API server count the operator's writes. Its Lease is in another namespace.
-const FLOW_SCHEMA: &str = "apiVersion: flowcontrol.apiserver.k8s.io/v1
-kind: FlowSchema
-metadata: {name: operator-writes}
-spec:
-  priorityLevelConfiguration: {name: workload-low}
-  rules:
-    - subjects: [{kind: ServiceAccount, serviceAccount: {namespace: reckon-system, name: '*'}}]
-      resourceRules:
-        - verbs: [create, update, patch, delete]
-          apiGroups: ['*']
-          resources: ['*']
-          clusterScope: true
-          namespaces: [NAMESPACE]
-";
-const WRITES: &str =
-    r#"apiserver_flowcontrol_dispatched_requests_total{flow_schema="operator-writes""#;
+/// The verbs with which the API server counts writes.
+const WRITE_VERBS: [&str; 6] = ["POST", "PUT", "PATCH", "APPLY", "DELETE", "DELETECOLLECTION"];
+
+/// The labels of the writes of a cluster at rest: heartbeats, and tokens with their reviews.
+const ROUTINE_WRITES: [&str; 4] = [
+    r#",resource="leases""#,
+    r#",resource="nodes""#,
+    r#",resource="tokenreviews""#,
+    r#",subresource="token""#,
+];
 
 /// Reads the metrics of the operator that holds the lease.
 struct Operator<'a> {
@@ -68,7 +61,6 @@ pub async fn operator_manages_a_thousand_subscriptions(fixture: Arc<Fixture>) ->
     fixture.local_cluster()?;
     let (kubernetes, namespace) = (&fixture.kubernetes, &fixture.namespace);
     let operator = Operator { fixture: &fixture, memory_bytes_max: AtomicU64::new(0) };
-    kubernetes.apply(namespace, &FLOW_SCHEMA.replace("NAMESPACE", namespace))?;
     fixture.ready_store("orders", 3).await?;
     fail_over(&fixture, "without subscriptions").await?;
     fixture.wait_ready("orders").await?;
@@ -149,8 +141,15 @@ impl Operator<'_> {
         bail!("the operator writes at rest")
     }
 
+    /// Counts the writes of all clients. No other test runs beside this one.
     async fn count_writes(&self) -> Result<u64> {
-        Ok(sum(&self.fixture.kubernetes.kubectl(&["get", "--raw=/metrics"]).await?, WRITES))
+        let metrics = self.fixture.kubernetes.kubectl(&["get", "--raw=/metrics"]).await?;
+        let writes = (metrics.lines())
+            .filter(|line| {
+                WRITE_VERBS.iter().any(|verb| line.contains(&format!(r#"verb="{verb}""#)))
+            })
+            .filter(|line| !ROUTINE_WRITES.iter().any(|label| line.contains(label)));
+        Ok(writes.map(|line| sum(line, "apiserver_request_total{")).sum())
     }
 
     async fn wait_for(&self, series: &str, minimum: u64) -> Result<()> {
