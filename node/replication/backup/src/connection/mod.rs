@@ -117,8 +117,9 @@ fn configure_google(
     url: &Url,
     variables: &Variables,
 ) -> object_store::Result<GoogleCloudStorageBuilder> {
-    let (builder, set) =
-        (GoogleCloudStorageBuilder::from_env(), GoogleCloudStorageBuilder::with_config);
+    // Batches belong to Google's JSON API, which no other call needs, and which some servers and proxies lack.
+    let builder = GoogleCloudStorageBuilder::from_env().with_disable_bulk_delete(true);
+    let set = GoogleCloudStorageBuilder::with_config;
     let mut builder = environment::apply(builder, variables, "GOOGLE_", set);
     let options = client_options(variables, "GOOGLE_");
     if let Some(account) = ExternalAccount::find(&builder, &options)? {
@@ -183,5 +184,15 @@ mod tests {
         check("AWS_DISABLE_BULK_DELETE=false", "aws_disable_bulk_delete", Some("false"));
         check("AWS_TIMEOUT=5m", "timeout", Some("5m"));
         check("", "timeout", None);
+    }
+
+    #[test]
+    fn google_deletes_in_batches_only_on_request() {
+        let is_disabled = |variables: &Variables| {
+            let builder = configure_google(&"gs://b/p".parse().unwrap(), variables).unwrap();
+            builder.get_config_value(&"disable_bulk_delete".parse().unwrap()).unwrap()
+        };
+        assert_eq!(is_disabled(&[]), "true");
+        assert_eq!(is_disabled(&[("GOOGLE_DISABLE_BULK_DELETE".into(), "false".into())]), "false");
     }
 }
