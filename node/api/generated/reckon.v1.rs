@@ -3286,6 +3286,7 @@ pub struct GetStreamRequest {
     #[prost(message, optional, tag = "2")]
     pub consistency: ::core::option::Option<Consistency>,
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetStreamResponse {
     #[prost(message, optional, tag = "1")]
@@ -7583,6 +7584,7 @@ pub struct CreateBackupRequest {
     #[prost(enumeration = "Verification", tag = "2")]
     pub verification: i32,
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateBackupResponse {
     #[prost(oneof = "create_backup_response::Message", tags = "1, 2")]
@@ -7590,6 +7592,7 @@ pub struct CreateBackupResponse {
 }
 /// Nested message and enum types in `CreateBackupResponse`.
 pub mod create_backup_response {
+    #[derive(Eq, Hash)]
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Message {
         #[prost(message, tag = "1")]
@@ -7610,6 +7613,7 @@ pub struct BackupProgress {
     #[prost(uint64, tag = "3")]
     pub bytes_done: u64,
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreatedBackup {
     #[prost(message, optional, tag = "1")]
@@ -7620,6 +7624,7 @@ pub struct CreatedBackup {
     #[prost(uint64, tag = "3")]
     pub uploaded_files: u64,
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Backup {
     #[prost(string, tag = "1")]
@@ -7676,6 +7681,7 @@ pub struct Backup {
     pub increments: ::core::option::Option<Increments>,
 }
 /// A chain of increments. Each of them is a point that can be restored.
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Increments {
     #[prost(uint64, tag = "1")]
@@ -7747,6 +7753,7 @@ pub struct VerifyBackupRequest {
     #[prost(enumeration = "Verification", tag = "4")]
     pub verification: i32,
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct VerifyBackupResponse {
     #[prost(oneof = "verify_backup_response::Message", tags = "1, 2")]
@@ -7754,6 +7761,7 @@ pub struct VerifyBackupResponse {
 }
 /// Nested message and enum types in `VerifyBackupResponse`.
 pub mod verify_backup_response {
+    #[derive(Eq, Hash)]
     #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Message {
         #[prost(message, tag = "1")]
@@ -12811,6 +12819,7 @@ pub struct EntryMark {
     #[prost(fixed32, optional, tag = "3")]
     pub checksum: ::core::option::Option<u32>,
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReplicateRequest {
     #[prost(message, optional, tag = "1")]
@@ -12953,6 +12962,7 @@ pub struct ReadIndexResponse {
     #[prost(uint64, tag = "1")]
     pub index: u64,
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct InstallSnapshotRequest {
     #[prost(message, optional, tag = "1")]
@@ -13031,6 +13041,7 @@ pub struct GetCheckpointRequest {
     #[prost(message, optional, tag = "1")]
     pub envelope: ::core::option::Option<Envelope>,
 }
+#[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct GetCheckpointResponse {
     /// Empty: the member has no checkpoint yet, or it is too large for a message.

@@ -52,10 +52,28 @@ pub struct ClientsPage;
 
 #[cfg(test)]
 mod tests {
+    use std::collections::HashSet;
+
     use prost::Message as _;
     use prost_types::{FieldDescriptorProto, FileDescriptorSet};
 
     use super::v1;
+
+    /// Each of these has gained a list of messages since a release. `GetStreamResponse` did so after the first one,
+    /// with which `.ci/run release api` does not compare.
+    #[test]
+    fn messages_of_releases_stay_keys_of_sets() {
+        type Messages = (
+            v1::CreateBackupResponse,
+            v1::EraseResponse,
+            v1::GetCheckpointResponse,
+            v1::GetStreamResponse,
+            v1::InstallSnapshotRequest,
+            v1::ReplicateRequest,
+            v1::VerifyBackupResponse,
+        );
+        assert_eq!(HashSet::from([Messages::default(), Messages::default()]).len(), 1);
+    }
 
     /// Generated Python code cannot use a field with such a name as an attribute or argument. The generators for Go,
     /// Java, C#, TypeScript and Rust change the names that are keywords there.

@@ -20,6 +20,21 @@ const REPLACED_SERVICES: [&str; 8] =
 const WITHIN_API: SharedCalls = SharedCalls { api_crate: "crate" };
 const OUTSIDE_API: SharedCalls = SharedCalls { api_crate: "reckon_api" };
 
+/// `prost` no longer derives `Eq` and `Hash` for these messages and their `oneof`s, because they now contain a list of
+/// messages. `.ci/run release api` names each type that has lost a trait of the last release.
+const HASHED_IN_A_RELEASE: [&str; 10] = [
+    "Backup",
+    "CreateBackupResponse",
+    "CreatedBackup",
+    "EraseResponse",
+    "GetCheckpointResponse",
+    "GetStreamResponse",
+    "Increments",
+    "InstallSnapshotRequest",
+    "ReplicateRequest",
+    "VerifyBackupResponse",
+];
+
 pub fn generate_reckon(compiler: &Compiler, out: &Path) -> Result<()> {
     // Only the encoded form contains the option `right` of the methods.
     fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
@@ -32,8 +47,9 @@ pub fn generate_reckon(compiler: &Compiler, out: &Path) -> Result<()> {
             field.name = Some("from".to_owned());
         }
     }
-    // A release has these traits. `prost` does not derive them for a message with a list of messages.
-    let builder = builder(out).message_attribute(".reckon.v1.EraseResponse", "#[derive(Eq, Hash)]");
+    let builder = HASHED_IN_A_RELEASE.iter().fold(builder(out), |builder, message| {
+        builder.type_attribute(format!(".reckon.v1.{message}"), "#[derive(Eq, Hash)]")
+    });
     derive_json(builder, &descriptors).compile_fds(descriptors.clone())?;
     WITHIN_API.rewrite_methods(out)?;
     WITHIN_API.list_messages(&descriptors, ".reckon.v1.", out)?;
