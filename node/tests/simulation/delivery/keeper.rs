@@ -5,6 +5,7 @@
 //! it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::Duration;
 
 use rand::RngExt as _;
@@ -24,6 +25,8 @@ use crate::network::SimulatedDial;
 
 /// The timeout of one call.
 const CALL_TIMEOUT: Duration = Duration::from_secs(2);
+/// The timeouts of the last reset, in milliseconds. Some end while the leader waits for the commit.
+const HURRIED_MS: Range<u64> = 1..40;
 /// The pause before a request is repeated.
 const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
@@ -40,6 +43,12 @@ pub async fn run(host: String, consumed: SubscriptionRun, shared: SharedState, r
         tokio::time::sleep(Duration::from_millis(pause)).await;
         // Failed requests are not repeated: the next round chooses another one.
         let _ = keeper.send_random_request().await;
+    }
+    // Delivery must learn of a change whose caller has gone. Any later change would tell it anyway.
+    if keeper.planned.resets {
+        let timeout = Duration::from_millis(keeper.rng.random_range(HURRIED_MS));
+        let _ = keeper.reset_checkpoint(timeout).await;
+        tokio::time::sleep(RETRY_PAUSE).await;
     }
     loop {
         match keeper.describe_unprocessed().await {
@@ -93,7 +102,7 @@ impl Keeper {
                 let positions = self.choose_parked_events().await?;
                 if positions.is_empty() { Ok(()) } else { self.discard_parked(positions).await }
             }
-            7 if self.planned.resets => self.reset_checkpoint().await,
+            7 if self.planned.resets => self.reset_checkpoint(CALL_TIMEOUT).await,
             _ => self.list_parked_events().await.map(drop),
         }
     }
@@ -169,7 +178,7 @@ impl Keeper {
     }
 
     /// Moves the checkpoint back. It never moves past a pending event, which would then not be delivered.
-    async fn reset_checkpoint(&mut self) -> Result<(), Status> {
+    async fn reset_checkpoint(&mut self, timeout: Duration) -> Result<(), Status> {
         let Checkpoint { next_position, pending } = self.read_checkpoint().await?;
         let now = pending.first().copied().unwrap_or(next_position);
         if now < self.planned.start {
@@ -181,7 +190,8 @@ impl Keeper {
         let to = Some(v1::StartFrom { kind: Some(v1::start_from::Kind::Position(to)) });
         let request = v1::ResetSubscriptionRequest { subscription: self.subscription_ref(), to };
         let reset = self.call_any_node(|mut node| {
-            let request = with_timeout(request);
+            let mut request = Request::new(request);
+            request.set_timeout(timeout);
             async move { node.reset(request).await }
         });
         reset.await?;
