@@ -39,7 +39,6 @@ use anyhow::bail;
 use crate::faults::Fault;
 use crate::last_phase::{LastPhase, Slowness};
 use crate::liveness::outage::PermanentFault;
-use crate::losses::Loss;
 
 /// A known bug that can be planted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -162,7 +161,7 @@ impl Bug {
     /// The permanent fault that reveals the bug. `None`: runs with the bug have no liveness phase.
     pub const fn revealing_outage(self) -> Option<PermanentFault> {
         match self {
-            Self::LeaderWithoutQuorumSends => Some(PermanentFault::Outgoing(Loss::Answers)),
+            Self::LeaderWithoutQuorumSends => Some(PermanentFault::ReachesOne),
             Self::HangingDiskIgnored => Some(PermanentFault::HangingDisk),
             Self::StreamsStayOpen => Some(PermanentFault::Partition),
             _ => None,

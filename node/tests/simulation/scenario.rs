@@ -85,7 +85,7 @@ impl Scenario {
                 streams,
                 pause_ms_max: rng.random_range(50..=200),
                 conditions: rng.random(),
-                removals: rng.random(),
+                removals: rng.random() || bug == Some(Bug::ReleasedEarly),
             },
             deliveries: Plan::draw(&mut rng, streams),
             small_memory: rng.random() || bug == Some(Bug::SealRefused),
@@ -133,7 +133,9 @@ impl Scenario {
 
     /// The phase is long, so the run has fewer temporary faults and clients.
     fn add_liveness(&mut self, rng: &mut StdRng, duration: Option<Duration>) {
-        self.founders = if rng.random() { 3 } else { 5 };
+        // Among three voters, a leader that reaches one has a quorum.
+        let needs_five = self.bug == Some(Bug::LeaderWithoutQuorumSends);
+        self.founders = if rng.random() && !needs_five { 3 } else { 5 };
         self.spares = 0;
         self.versions = false;
         self.duration = duration.unwrap_or(Duration::from_secs(rng.random_range(0..=3)));

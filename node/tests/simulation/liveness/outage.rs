@@ -16,6 +16,8 @@ use crate::machine::Machines;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PermanentFault {
     Partition,
+    /// A partition from all voters but a healthy one. Partial partitions include it, so only a planted bug selects it.
+    ReachesOne,
     /// The calls of this voter to its peers have this loss.
     Outgoing(Loss),
     /// The calls of its peers to this voter have this loss.
@@ -74,6 +76,7 @@ impl Outage {
                     peers.truncate(rng.random_range(1..peers.len()));
                 }
             }
+            Fault::ReachesOne => drop(peers.pop()),
             Fault::Pause => peers.push(probes::HOST.to_owned()),
             Fault::HangingLog | Fault::HangingDisk | Fault::Removal => peers.clear(),
         }
@@ -89,7 +92,7 @@ impl Outage {
         let peers = self.peers.iter().map(String::as_str);
         let disk = machines.with(node, |machine| Arc::clone(&machine.disk_delays));
         match self.fault {
-            PermanentFault::Partition => peers.for_each(|peer| {
+            PermanentFault::Partition | PermanentFault::ReachesOne => peers.for_each(|peer| {
                 sim.partition(node, peer);
                 set_loss(node, peer, Loss::Requests);
                 set_loss(peer, node, Loss::Requests);
