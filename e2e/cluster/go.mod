@@ -1,6 +1,6 @@
 module reckon.dev/e2e/cluster
 
-go 1.26.8
+go 1.27.0
 
 godebug default=go1.26
 

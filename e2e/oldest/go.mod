@@ -1,7 +1,7 @@
 // Tests check the charts with the API server of the oldest supported version of Kubernetes.
 module reckon.dev/e2e/oldest
 
-go 1.26.8
+go 1.27.0
 
 // As in the released program: Kubernetes 1.31 declares Go 1.22.
 godebug default=go1.22

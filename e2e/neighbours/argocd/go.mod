@@ -1,6 +1,9 @@
 module reckon.dev/e2e/neighbours/argocd
 
-go 1.26.0
+go 1.27.0
+
+// As in the released program: Argo CD 3.2 declares Go 1.25.
+godebug default=go1.25
 
 tool github.com/argoproj/argo-cd/v3/cmd
 

@@ -1,6 +1,9 @@
 module reckon.dev/e2e/neighbours/cert-manager
 
-go 1.26.8
+go 1.27.0
+
+// As in the released program: cert-manager 1.21 declares Go 1.26.
+godebug default=go1.26
 
 tool reckon.dev/e2e/neighbours/cert-manager
 

@@ -1,5 +1,5 @@
 module reckon.dev/e2e/neighbours/git-server
 
-go 1.26.8
+go 1.27.0
 
 tool reckon.dev/e2e/neighbours/git-server

@@ -7,8 +7,8 @@ use anyhow::Result;
 use super::{binaries::Binaries, cgroups, network};
 use crate::{cache::Cache, command::run, progress::Progress};
 
-/// The oldest minor version of Go 1 that can download the newer version that the module requires.
-const GO_MINOR_MIN: u32 = 21;
+/// The minor version of Go 1 that the modules in `e2e` require.
+const GO_MINOR_MIN: u32 = 27;
 
 /// A required program or file, and the Debian package that contains it.
 struct Needed {
