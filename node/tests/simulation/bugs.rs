@@ -168,6 +168,19 @@ impl Bug {
         }
     }
 
+    pub const fn needs_removals(self) -> bool {
+        matches!(self, Self::ReleasedEarly)
+    }
+
+    pub const fn needs_small_memory(self) -> bool {
+        matches!(self, Self::SealRefused)
+    }
+
+    /// Among three voters, a leader that reaches one has a quorum.
+    pub const fn needs_five_voters(self) -> bool {
+        matches!(self, Self::LeaderWithoutQuorumSends)
+    }
+
     /// Plants the bug in this process, unless the harness implements it. Returns false when the node was built without
     /// `planted-bugs`.
     pub fn plant(self) -> bool {

@@ -85,10 +85,10 @@ impl Scenario {
                 streams,
                 pause_ms_max: rng.random_range(50..=200),
                 conditions: rng.random(),
-                removals: rng.random() || bug == Some(Bug::ReleasedEarly),
+                removals: rng.random() || bug.is_some_and(Bug::needs_removals),
             },
             deliveries: Plan::draw(&mut rng, streams),
-            small_memory: rng.random() || bug == Some(Bug::SealRefused),
+            small_memory: rng.random() || bug.is_some_and(Bug::needs_small_memory),
             versions: rng.random(),
             retained_events_min: rng.random_ratio(1, 3).then(|| rng.random_range(1..=6)),
             data: (bug.is_none() && rng.random_ratio(1, 3)).then(|| DataPlan::draw(&mut rng)),
@@ -133,8 +133,7 @@ impl Scenario {
 
     /// The phase is long, so the run has fewer temporary faults and clients.
     fn add_liveness(&mut self, rng: &mut StdRng, duration: Option<Duration>) {
-        // Among three voters, a leader that reaches one has a quorum.
-        let needs_five = self.bug == Some(Bug::LeaderWithoutQuorumSends);
+        let needs_five = self.bug.is_some_and(Bug::needs_five_voters);
         self.founders = if rng.random() && !needs_five { 3 } else { 5 };
         self.spares = 0;
         self.versions = false;

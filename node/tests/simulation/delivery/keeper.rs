@@ -4,6 +4,7 @@
 //! A *parked event* is not delivered again until a replay, because its deliveries failed too often or a consumer parked
 //! it.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
@@ -44,21 +45,14 @@ pub async fn run(host: String, consumed: SubscriptionRun, shared: SharedState, r
         // Failed requests are not repeated: the next round chooses another one.
         let _ = keeper.send_random_request().await;
     }
+    // This comes first, because the ledger accepts a checkpoint that moves back after a reset without an answer.
+    keeper.wait_until_processed(&stage).await;
     // Delivery must learn of a change whose caller has gone. Any later change would tell it anyway.
     if keeper.planned.resets {
         let timeout = Duration::from_millis(keeper.rng.random_range(HURRIED_MS));
         let _ = keeper.reset_checkpoint(timeout).await;
         tokio::time::sleep(RETRY_PAUSE).await;
-    }
-    loop {
-        match keeper.describe_unprocessed().await {
-            Ok(unprocessed) if unprocessed.is_empty() => break,
-            Ok(unprocessed) => {
-                drop(stage.replace(format!("{}: {unprocessed}", keeper.planned.name)));
-            }
-            Err(status) => drop(stage.replace(format!("{}: {status}", keeper.planned.name))),
-        }
-        tokio::time::sleep(RETRY_PAUSE).await;
+        keeper.wait_until_processed(&stage).await;
     }
     stage.borrow_mut().clear();
 }
@@ -73,6 +67,19 @@ struct Keeper {
 }
 
 impl Keeper {
+    /// `stage` says meanwhile what the subscription waits for.
+    async fn wait_until_processed(&mut self, stage: &RefCell<String>) {
+        loop {
+            let waiting = match self.describe_unprocessed().await {
+                Ok(unprocessed) if unprocessed.is_empty() => return,
+                Ok(unprocessed) => unprocessed,
+                Err(status) => status.to_string(),
+            };
+            stage.replace(format!("{}: {waiting}", self.planned.name));
+            tokio::time::sleep(RETRY_PAUSE).await;
+        }
+    }
+
     async fn create_subscription(&mut self) {
         loop {
             let request = v1::CreateSubscriptionRequest {
