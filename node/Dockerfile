@@ -8,7 +8,7 @@
 # `e2e/docker-bake.hcl` builds all images with one command, and `cargo images` without Docker.
 # The compiler runs on the platform of the build machine and cross-compiles, which is many times faster than emulation.
 
-FROM --platform=$BUILDPLATFORM rust:1.95-slim-trixie AS sources
+FROM --platform=$BUILDPLATFORM rust:1.100-slim-trixie AS sources
 ARG TARGETARCH
 WORKDIR /reckon
 # A C compiler and libc for the target: cryptography is partly C and assembly, and libc is linked in.

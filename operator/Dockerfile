@@ -6,7 +6,7 @@
 # `e2e/docker-bake.hcl` builds this image and that of a node with one command, and `cargo images` without Docker.
 # The compiler runs on the platform of the build machine and cross-compiles, which is many times faster than emulation.
 
-FROM --platform=$BUILDPLATFORM rust:1.95-slim-trixie AS build
+FROM --platform=$BUILDPLATFORM rust:1.100-slim-trixie AS build
 ARG TARGETARCH
 WORKDIR /reckon
 # A C compiler and libc for the target: cryptography is partly C and assembly, and libc is linked in.

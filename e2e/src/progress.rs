@@ -33,7 +33,7 @@ impl Progress {
     /// Prints a message. Each of its lines has the label.
     pub fn print(&self, message: impl fmt::Display) {
         let seconds = self.started.elapsed().as_secs_f64();
-        let label = self.label.map(|label| format!("[{label}] ")).unwrap_or_default();
+        let label = self.label.map_or_default(|label| format!("[{label}] "));
         let message = message.to_string().trim_end().replace('\n', &format!("\n{:10}{label}", ""));
         print_line(format_args!("{seconds:7.1}s  {label}{message}"));
     }

@@ -19,7 +19,7 @@ const FINALIZER_ORPHAN: &str = "orphan";
 #[error(
     "{kind} {name} exists but does not belong to this store{}. The operator does not change it. \
      Delete it if it is not needed, or choose another name for the store",
-    owner.as_ref().map(|owner| format!(" (it belongs to {owner})")).unwrap_or_default()
+    owner.as_ref().map_or_default(|owner| format!(" (it belongs to {owner})"))
 )]
 pub struct Foreign {
     pub kind: String,

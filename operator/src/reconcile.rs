@@ -211,7 +211,7 @@ impl Reconciles {
         let waiting = self.waiting.lock().unwrap_or_else(PoisonError::into_inner);
         let since =
             resources.iter().filter_map(|it| waiting.get(&*reflector::Lookup::uid(&**it)?)).min();
-        since.map(Instant::elapsed).unwrap_or_default()
+        since.map_or_default(Instant::elapsed)
     }
 }
 

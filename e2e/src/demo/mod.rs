@@ -210,7 +210,7 @@ async fn wait_for_appends(ledger: &Ledger, more: u64) -> Result<()> {
 
 /// The name of the leader's pod or process.
 fn leader_name(members: &MembersResponse) -> Result<String> {
-    let listed = members.membership.as_ref().map(|it| it.members.as_slice()).unwrap_or_default();
+    let listed = members.membership.as_ref().map_or_default(|it| it.members.as_slice());
     let leader = listed.iter().find(|member| member.node_id == members.leader_id);
     Ok(leader.context("the store has no leader")?.name.clone())
 }

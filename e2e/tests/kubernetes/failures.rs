@@ -154,9 +154,9 @@ pub async fn crashed_node_rejoins_with_its_data(fixture: Arc<Fixture>) -> Result
     cluster.wait_node(node.name(), true, SOON).await?;
     let after = || async {
         let members = client.members().await?;
-        let listed = members.membership.map(|it| it.members).unwrap_or_default();
+        let listed = members.membership.map_or_default(|it| it.members);
         let back = listed.iter().find(|member| member.name == leader);
-        let known = before.membership.as_ref().map(|it| it.members.as_slice()).unwrap_or_default();
+        let known = before.membership.as_ref().map_or_default(|it| it.members.as_slice());
         let same = known.iter().find(|member| member.name == leader).map(|member| member.node_id);
         let back = back.context("the crashed node has lost its membership")?;
         ensure!(Some(back.node_id) == same, "the crashed node rejoined as another member");
@@ -216,7 +216,7 @@ pub async fn wait_for_new_leader(client: &Client, before: u64) -> Result<()> {
 
 /// Returns the leader.
 pub fn leader(members: &MembersResponse) -> Result<&reckon_api::v1::Member> {
-    let listed = members.membership.as_ref().map(|it| it.members.as_slice()).unwrap_or_default();
+    let listed = members.membership.as_ref().map_or_default(|it| it.members.as_slice());
     listed
         .iter()
         .find(|member| member.node_id == members.leader_id)

@@ -81,7 +81,7 @@ pub async fn protected_volumes_survive_namespace_deletion(fixture: Arc<Fixture>)
     let delete = ["delete", "namespace", &namespace];
     wait_until("the deletion of the namespace is refused", SOON, || async {
         let refused = kubernetes.kubectl(&[&delete[..], &["--dry-run=server"]].concat()).await;
-        let message = refused.err().map(|error| format!("{error:#}")).unwrap_or_default();
+        let message = refused.err().map_or_default(|error| format!("{error:#}"));
         Ok(message.contains("protected EventStore ledger").then_some(()))
     })
     .await?;

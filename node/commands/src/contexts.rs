@@ -50,7 +50,8 @@ impl Contexts {
     pub fn read() -> Result<Self, Failure> {
         let Some(path) = file().filter(|path| path.exists()) else { return Ok(Self::default()) };
         let text = File::open(&path).and_then(text::read).map_err(failure_of(&path))?;
-        let contexts: Option<Self> = serde_saphyr::from_str(&text)
+        let options = serde_saphyr::options! { coerce_quoted_scalars: true };
+        let contexts: Option<Self> = serde_saphyr::from_str_with_options(&text, options)
             .map_err(|error| Failure::usage(format!("`{}`: {error}", path.display())))?;
         Ok(contexts.unwrap_or_default())
     }

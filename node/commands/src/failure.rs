@@ -206,8 +206,7 @@ impl Failure {
 
     fn as_text(&self, colour: bool) -> String {
         let label = paint("error", FAILURE, colour);
-        let reason =
-            self.reason().map(|reason| format!(" [{}]", reason.as_str())).unwrap_or_default();
+        let reason = self.reason().map_or_default(|reason| format!(" [{}]", reason.as_str()));
         let hint = self.hint().map(|hint| format!("\n{}: {hint}", paint("hint", FAINT, colour)));
         format!("{label}: {self}{reason}{}", hint.unwrap_or_default())
     }
@@ -233,7 +232,7 @@ impl Failure {
             hint: self.hint(),
             retryable: self.is_retryable(),
             exit_code: self.exit_code(),
-            values: error.map(values).unwrap_or_default(),
+            values: error.map_or_default(values),
         };
         serde_json::to_string(&Report { error: body })
             .expect("text and numbers can be written as JSON")
@@ -248,7 +247,7 @@ impl Failure {
             Self::Hinted { hint, .. } => Some(hint.clone()),
             Self::Import { source, line, .. } => match source.as_ref() {
                 Self::Client(error) if error.retryable() => {
-                    let hint = hint_for(error).map(|hint| format!("{hint}; ")).unwrap_or_default();
+                    let hint = hint_for(error).map_or_default(|hint| format!("{hint}; "));
                     Some(format!(
                         "{hint}if the lines have an `event_id`, import them again: no event is stored twice"
                     ))
@@ -256,7 +255,7 @@ impl Failure {
                 // The import must begin again in another store.
                 source if source.reason() == Some(Reason::StoreNotEmpty) => source.hint(),
                 source => {
-                    let hint = source.hint().map(|hint| format!("{hint}; ")).unwrap_or_default();
+                    let hint = source.hint().map_or_default(|hint| format!("{hint}; "));
                     Some(format!("{hint}`--from-line {line}` continues there"))
                 }
             },

@@ -103,7 +103,7 @@ impl Entry {
 impl Listed {
     /// `before`: the same store until now. With the same access, later calls also use its connections.
     fn new(entry: Entry, before: Option<&Self>) -> Self {
-        let connections = before.map(|it| it.connections.clone()).unwrap_or_default();
+        let connections = before.map_or_default(|it| it.connections.clone());
         let link = entry.access.as_ref().map_err(Status::clone).and_then(|access| {
             if let Some(same) =
                 before.filter(|it| it.entry.access.as_ref().is_ok_and(|it| it == access))

@@ -63,7 +63,7 @@ fn read(path: &Path) -> Result<Vec<Entry>, FileError> {
 /// `folder`: the base of relative paths.
 fn parse(text: &str, folder: &Path) -> Result<Vec<Entry>, String> {
     // A snippet would quote a file that was given by mistake, such as a key.
-    let options = serde_saphyr::options! { with_snippet: false };
+    let options = serde_saphyr::options! { with_snippet: false, coerce_quoted_scalars: true };
     let content: Content =
         serde_saphyr::from_str_with_options(text, options).map_err(|error| error.to_string())?;
     let mut names = BTreeSet::new();
@@ -112,6 +112,7 @@ mod tests {
             ("{name: a, endpoints: [a]}", "`a` is not of the form host:port"),
             ("{name: a, endpoints: ['a:1'], caFile: ca.crt}", "/absent/ca.crt cannot be used"),
             ("{name: a, endpoints: ['a:1'], caFile: b, plainText: true}", "excludes"),
+            ("{name: a, endpoints: ['a:1'], caFile: b, plainText: 'true'}", "excludes"),
             ("{name: a, endpoints: ['a:1'], ca_file: b}", "ca_file"),
             (
                 "{name: a, endpoints: ['a:1']}, {name: a, endpoints: ['b:1']}",

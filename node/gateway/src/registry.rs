@@ -39,7 +39,7 @@ impl Registry {
             token.as_ref().and_then(|header| header.to_str().ok()?.split_whitespace().nth(1));
         Ok(Listing {
             directory: self.directory.clone(),
-            audiences: text.map(reckon_security::jwt::audiences).unwrap_or_default(),
+            audiences: text.map_or_default(reckon_security::jwt::audiences),
             token,
             kubernetes_node: kubernetes_node.to_owned(),
             refusing: BTreeSet::new(),
@@ -194,7 +194,7 @@ async fn ask(listed: Arc<Listed>, token: Option<AsciiMetadataValue>) -> Result<v
 fn complete(known: &v1::Store, status: v1::StatusResponse) -> v1::Store {
     let describe = |member: v1::Member| {
         let placed = known.members.iter().find(|it| it.node_id == member.node_id);
-        let kubernetes_node = placed.map(|it| it.kubernetes_node.clone()).unwrap_or_default();
+        let kubernetes_node = placed.map_or_default(|it| it.kubernetes_node.clone());
         let v1::Member { node_id, name, voter, leader, .. } = member;
         v1::StoreMember { node_id, name, voter, leader, kubernetes_node }
     };

@@ -44,7 +44,7 @@ const MODULES: [(&str, &str); 16] = [
 #[derive(Debug, thiserror::Error)]
 pub enum LoggingError {
     /// The level is not valid.
-    #[error("`{level}` is not a valid log level{}", source.as_ref().map(|source| format!(": {source}")).unwrap_or_default())]
+    #[error("`{level}` is not a valid log level{}", source.as_ref().map_or_default(|source| format!(": {source}")))]
     Level {
         /// The level, or the part of it that is not valid.
         level: String,

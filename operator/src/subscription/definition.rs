@@ -173,7 +173,7 @@ fn start(start: &StartFrom) -> Result<v1::StartFrom, Error> {
 fn sink(sink: &Sink, namespace: &str) -> Result<v1::Sink, Error> {
     let of_service = sink.service.as_ref().map(|service| {
         let scheme = service.scheme.as_str();
-        let port = service.port.map(|port| format!(":{port}")).unwrap_or_default();
+        let port = service.port.map_or_default(|port| format!(":{port}"));
         format!("{scheme}://{}.{namespace}.svc{port}{}", service.name, service.path)
     });
     let mode = match sink.mode {

@@ -179,7 +179,7 @@ impl Error {
             code: status.code(),
             reason,
             message,
-            metadata: status.get_details_error_info().map(|info| info.metadata).unwrap_or_default(),
+            metadata: status.get_details_error_info().map_or_default(|info| info.metadata),
             retry_after: status.get_details_retry_info().and_then(|info| info.retry_delay),
         }
     }

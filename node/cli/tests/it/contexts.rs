@@ -110,7 +110,7 @@ fn invalid_file_stops_only_its_readers() {
     for (context, expected) in [
         ("endpoints: []".to_owned(), "endpoints is empty"),
         (format!("endpoints: ['{address}'], tsl: true"), "tsl"),
-        (format!("endpoints: ['{address}'], timeout: soon"), "timeout `soon`"),
+        (format!("endpoints: ['{address}'], tls: 'true', timeout: soon"), "timeout `soon`"),
         (format!("endpoints: ['{address}'], ca_file: ca.crt"), "reckon/ca.crt"),
     ] {
         let text = format!("\u{feff}current: a\r\ncontexts: {{a: {{{context}}}}}\r\n");

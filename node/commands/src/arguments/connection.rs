@@ -81,7 +81,7 @@ impl Connection {
 
     /// Names the store in a question or a status line.
     pub fn describe(&self) -> String {
-        let name = self.gateway_store().map(|name| format!(" `{name}`")).unwrap_or_default();
+        let name = self.gateway_store().map_or_default(|name| format!(" `{name}`"));
         let context = self.context.as_ref().map(|name| format!(" (context `{name}`)"));
         format!("the store{name} at {}{}", self.endpoints().join(", "), context.unwrap_or_default())
     }

@@ -182,7 +182,7 @@ mod tests {
 
     fn terms(line: &[&str]) -> Vec<(bool, Kind)> {
         let line = Line::try_parse_from(["filter"].iter().chain(line)).unwrap();
-        let terms = line.filter.to_message().map(|filter| filter.terms).unwrap_or_default();
+        let terms = line.filter.to_message().map_or_default(|filter| filter.terms);
         terms.into_iter().map(|term| (term.negate, term.kind.unwrap())).collect()
     }
 

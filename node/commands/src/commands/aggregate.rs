@@ -243,7 +243,7 @@ fn failures(covered: Option<&v1::CoveredEvents>) -> Failures {
         upcast: it.upcast_failures.clone(),
         erased: it.erased_events.try_into().ok(),
     };
-    covered.map(of).unwrap_or_default()
+    covered.map_or_default(of)
 }
 
 impl From<v1::EventReference> for PrintedEvent {

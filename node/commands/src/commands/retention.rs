@@ -163,7 +163,7 @@ async fn show(client: &Client, output: &mut Output) -> Result<(), Failure> {
         vec![
             rule.pattern.clone(),
             rule.max_age.clone().unwrap_or_default(),
-            rule.max_events.map(|events| events.to_string()).unwrap_or_default(),
+            rule.max_events.map_or_default(|events| events.to_string()),
             if rule.require_snapshot { "yes" } else { "no" }.to_owned(),
         ]
     });
@@ -229,7 +229,9 @@ fn decode(file: &str, bytes: &[u8]) -> Result<v1::Retention, Failure> {
 
 /// Parses YAML or JSON. The error is a message for the user.
 fn parse(text: &str) -> Result<v1::Retention, String> {
-    let rules: RetentionFile = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
+    let options = serde_saphyr::options! { coerce_quoted_scalars: true };
+    let rules: RetentionFile =
+        serde_saphyr::from_str_with_options(text, options).map_err(|error| error.to_string())?;
     let mut message = v1::Retention {
         schedule: rules.schedule,
         window_ms: milliseconds("window", rules.window.as_deref())?,
@@ -274,6 +276,12 @@ impl From<v1::Retention> for RetentionFile {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn numbers_and_switches_may_have_quotes() {
+        let quoted = parse("rules: [{pattern: a, max_events: '5', archive: 'true'}]").unwrap();
+        assert_eq!(parse("rules: [{pattern: a, max_events: 5, archive: true}]"), Ok(quoted));
+    }
 
     #[test]
     fn shown_rules_can_be_set_again() {

@@ -171,7 +171,7 @@ fn print(stream: &v1::ScavengedStream, dry_run: bool, output: &mut Output) -> Re
     let v1::ScavengedStream { stream_id, events, first_version, last_version, kept, archive_key } =
         stream;
     if output.is_json() {
-        let removed = |version: &u64| Some(*version).filter(|_| *events > 0);
+        let removed = |version: &u64| (*events > 0).then_some(*version);
         return output.json(&Printed {
             stream: stream_id,
             events: *events,

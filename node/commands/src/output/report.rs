@@ -34,7 +34,7 @@ impl<'a> From<&'a v1::ConsistencyReport> for PrintedReport<'a> {
             message: &check.message,
             at_us: check.at_us,
             duration_us: check.duration_us,
-            data: check.data.as_ref().map(data).unwrap_or_default(),
+            data: check.data.as_ref().map_or_default(data),
         });
         Self {
             result: result(report.result()),

@@ -118,7 +118,7 @@ impl Converter {
         column: Column,
         findings: &mut Vec<Finding>,
     ) -> Result<Payload, Unreadable> {
-        let bytes = values.get::<Raw<'_>>(column)?.map(|it| it.0).unwrap_or_default();
+        let bytes = values.get::<Raw<'_>>(column)?.map_or_default(|it| it.0);
         let mut content_type = "";
         if !bytes.is_empty() && !self.columns.is_json(column) && !is_json(bytes) {
             findings.push(Finding::DataNotJson);

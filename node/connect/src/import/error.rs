@@ -64,7 +64,7 @@ impl From<tokio_postgres::Error> for MoveError {
 
 impl From<client::Error> for MoveError {
     fn from(error: client::Error) -> Self {
-        let reason = error.reason().map(|it| format!(" [{}]", it.as_str())).unwrap_or_default();
+        let reason = error.reason().map_or_default(|it| format!(" [{}]", it.as_str()));
         let message = format!("{error}{reason}");
         match error.outcome() {
             Outcome::Unavailable => Kind::Unavailable

@@ -78,7 +78,7 @@ impl Database {
         let connected =
             connecting.await.map_err(|_elapsed| silent(target.timeout)).and_then(|it| Ok(it?));
         let (client, connection) = connected.map_err(|Problem { cause, message }| {
-            let hint = hint_for(&message, &target).map(|it| format!("; {it}")).unwrap_or_default();
+            let hint = hint_for(&message, &target).map_or_default(|it| format!("; {it}"));
             cause.with(format!("cannot connect to PostgreSQL at {}: {message}{hint}", target.host))
         })?;
         let schema = match (access, connection.parameter("server_encoding")) {

@@ -65,8 +65,7 @@ pub(crate) async fn show(console: Console, query: Query) -> Result<Page, Failure
 
 #[expect(clippy::cast_precision_loss, reason = "a plot needs no exact number")]
 fn figures(status: &v1::StatusResponse, overview: &v1::OverviewResponse) -> Markup {
-    let mut result =
-        overview.report.as_ref().map(v1::ConsistencyReport::result).unwrap_or_default();
+    let mut result = overview.report.as_ref().map_or_default(v1::ConsistencyReport::result);
     if !overview.unreachable.is_empty() {
         result = result.max(v1::ConsistencyResult::Degraded);
     }

@@ -47,7 +47,7 @@ async fn find(console: &Console, query: &Query) -> Result<Markup, Failure> {
             @if let Some(position) = next.filter(|_| streams.len() < PAGE_ROWS as usize) {
                 (notice(format!("The list is not complete: the next page examines the positions 0 to {position}.")))
             }
-            (rows(query, &streams, &next.map(|it| it.to_string()).unwrap_or_default()))
+            (rows(query, &streams, &next.map_or_default(|it| it.to_string())))
         });
     }
     let listing = console.client.list_streams(request).take(PAGE_ROWS as usize + 1);

@@ -20,7 +20,7 @@ pub enum Malformed {
 
 /// Length of `value` as a variable-length number, in bytes: 1 to 10.
 pub(crate) const fn varint_len(value: u64) -> usize {
-    let bits = u64::BITS - (value | 1).leading_zeros();
+    let bits = (value | 1).bit_width();
     bits.div_ceil(7) as usize
 }
 

@@ -35,7 +35,7 @@ pub struct Compiled {
 /// Compiles a regular expression within the limits on nesting and size. The caller must check its length.
 pub fn compile(pattern: &str) -> Result<Compiled, InvalidRegex> {
     let (ast, hir) = parse(pattern)?;
-    let regex = RegexBuilder::new(&replace_unicode_classes(pattern, &ast)?)
+    let regex = RegexBuilder::new(&replace_unicode_classes(pattern, &ast))
         // An explicit class may be nested in another class.
         .nest_limit(limits::REGEX_NESTING_MAX + 2)
         .size_limit(limits::REGEX_PROGRAM_BYTES_MAX)
@@ -96,9 +96,8 @@ fn invalid(span: &Span, what: &dyn std::fmt::Display) -> InvalidRegex {
 }
 
 /// Replaces the classes that are ASCII in RE2 by explicit ASCII classes.
-fn replace_unicode_classes(pattern: &str, ast: &Ast) -> Result<String, InvalidRegex> {
-    let mut replacements = visit(ast, PerlClasses { found: Vec::new() })
-        .map_err(|error| InvalidRegex { offset: 0, reason: error.to_string() })?;
+fn replace_unicode_classes(pattern: &str, ast: &Ast) -> String {
+    let Ok(mut replacements) = visit(ast, PerlClasses { found: Vec::new() });
     replacements.sort_by_key(|(span, _)| span.start.offset);
     let mut written = String::with_capacity(pattern.len() + 16 * replacements.len());
     let mut copied = 0;
@@ -108,7 +107,7 @@ fn replace_unicode_classes(pattern: &str, ast: &Ast) -> Result<String, InvalidRe
         copied = span.end.offset;
     }
     written.push_str(&pattern[copied..]);
-    Ok(written)
+    written
 }
 
 /// Collects the classes to replace, and their replacements.

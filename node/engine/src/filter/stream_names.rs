@@ -38,7 +38,7 @@ impl StreamNameFilter {
         let pattern =
             if pattern.is_empty() { None } else { Some(compile_pattern("pattern", pattern)?) };
         let regex = if regex.is_empty() { None } else { Some(compile_regex("regex", regex)?) };
-        let by_pattern = pattern.as_ref().map(Pattern::literal_prefix).unwrap_or_default();
+        let by_pattern = pattern.as_ref().map_or_default(Pattern::literal_prefix);
         // Both must hold. If one continues the other, the longer one excludes more names. If they contradict each
         // other, `matches` selects no name.
         let literal_prefix =

@@ -368,7 +368,7 @@ impl Catalogue {
         let mut rows = state.rows.clone();
         change(&mut rows.standby);
         let row = rows.standby.as_ref().map(|it| serde_json::to_vec(it).expect("it is plain data"));
-        let mut changed = vec![(KEY_STANDBY, row.map(|it| with_checksum(&it)).unwrap_or_default())];
+        let mut changed = vec![(KEY_STANDBY, row.map_or_default(|it| with_checksum(&it)))];
         if let Some(checkpoint) = checkpoint {
             changed.push((KEY_CHECKPOINT, encode_checkpoint(checkpoint)));
             rows.checkpoint = Some(Arc::clone(checkpoint));

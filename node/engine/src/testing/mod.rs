@@ -179,7 +179,7 @@ impl FaultyVolume {
 
     /// Returns the images, and stops keeping them.
     pub fn take_images(&self) -> Vec<Image> {
-        self.state.lock().recording.take().map(|recording| recording.images).unwrap_or_default()
+        self.state.lock().recording.take().map_or_default(|recording| recording.images)
     }
 
     /// An image of the current volume.

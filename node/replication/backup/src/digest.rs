@@ -23,7 +23,7 @@ pub fn parse(text: &str) -> Option<[u8; BYTES]> {
         return None;
     }
     let mut digest = [0; BYTES];
-    for (byte, pair) in digest.iter_mut().zip(text.as_bytes().chunks_exact(2)) {
+    for (byte, pair) in digest.iter_mut().zip(digits.as_chunks::<2>().0) {
         *byte = u8::from_str_radix(std::str::from_utf8(pair).ok()?, 16).ok()?;
     }
     Some(digest)

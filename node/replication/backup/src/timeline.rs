@@ -87,8 +87,7 @@ impl<'a> Timeline<'a> {
         let mut notices = Vec::from_iter(self.describe_gap(choice, time_us).await?);
         if choice.date.changed_us > time_us {
             let earlier = choice.index.checked_sub(1).map(|index| self.describe(index));
-            let earlier =
-                earlier.map(|it| format!("; the one before it is {it}")).unwrap_or_default();
+            let earlier = earlier.map_or_default(|it| format!("; the one before it is {it}"));
             notices.push(format!(
                 "the point has no event after {}, but may have other changes up to {}, for example of subscriptions{earlier}",
                 time(time_us),

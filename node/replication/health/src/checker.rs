@@ -138,7 +138,7 @@ impl Checker {
     fn publish(&self, report: &Report) {
         let before = self.shared.last.send_replace(Some(Arc::clone(report)));
         let first = before.is_none();
-        let result_before = before.as_ref().map(|before| before.result()).unwrap_or_default();
+        let result_before = before.as_ref().map_or_default(|before| before.result());
         let has_changed = before.is_none_or(|before| judgement::differs(&before, report));
         if !has_changed {
             return;

@@ -230,7 +230,7 @@ impl MemoryMonitor {
             critical_percent: thresholds.critical_percent,
             refuses_appends: pressure.refuses_appends(),
             checked_at_us: checked_at_us.unwrap_or(0),
-            error: state.error.as_ref().map(ToString::to_string).unwrap_or_default(),
+            error: state.error.as_ref().map_or_default(ToString::to_string),
         }
     }
 

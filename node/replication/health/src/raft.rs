@@ -81,8 +81,8 @@ fn update_metrics(member: &Member, metrics: &Metrics) {
             ServerState::Learner | ServerState::Shutdown => RaftRole::Learner,
         },
         leader: raft.current_leader,
-        commit_index: raft.local_committed.as_ref().map(openraft::LogId::index).unwrap_or_default(),
-        applied_index: raft.last_applied.as_ref().map(openraft::LogId::index).unwrap_or_default(),
+        commit_index: raft.local_committed.as_ref().map_or_default(openraft::LogId::index),
+        applied_index: raft.last_applied.as_ref().map_or_default(openraft::LogId::index),
         voters: raft.membership_config.voter_ids().count(),
         learners: raft.membership_config.membership().non_write_voter_ids().count(),
     });

@@ -118,7 +118,7 @@ impl Roster {
 
     /// The state of a member; `Unknown` if there is no such member.
     pub fn state(&self, node_id: u64) -> HealthState {
-        self.members.get(&node_id).map(|tracked| tracked.standing.state()).unwrap_or_default()
+        self.members.get(&node_id).map_or_default(|tracked| tracked.standing.state())
     }
 
     /// The number of members in a state.

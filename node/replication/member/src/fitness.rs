@@ -95,7 +95,7 @@ impl Fitness<'_> {
             probe_voters(self.leader)
         );
         checked.map_err(|it| MembershipError::Unsafe(it.describe(id, peer)))?;
-        let silent = own.map(|it| it.silent_voters).unwrap_or_default();
+        let silent = own.map_or_default(|it| it.silent_voters);
         // A learner that has just caught up may still count as stalled.
         voters.insert(id, Some(v1::ProbeResponse::default()));
         let is_cut_off = silent.iter().any(|it| voters.get(it).is_none_or(Option::is_some));

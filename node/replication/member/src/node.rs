@@ -337,8 +337,8 @@ impl Node {
         v1::ProbeResponse {
             silent_voters: Vec::new(),
             volume_id: self.volume_id(),
-            cluster_id: identity.map(|identity| identity.cluster_id.clone()).unwrap_or_default(),
-            node_id: identity.map(|identity| identity.node_id).unwrap_or_default(),
+            cluster_id: identity.map_or_default(|identity| identity.cluster_id.clone()),
+            node_id: identity.map_or_default(|identity| identity.node_id),
             expects: self.shared.expects.lock().clone(),
             client_address: self.options().client_address.clone(),
             expect: self.options().expect,

@@ -126,7 +126,7 @@ impl Abstention {
         request: &VoteRequest<TypeConfig>,
         is_pre_vote: bool,
     ) -> Result<(), Abstaining> {
-        let last = request.last_log_id.as_ref().map(log_position).unwrap_or_default();
+        let last = request.last_log_id.as_ref().map_or_default(log_position);
         self.check(|floor| {
             last >= floor.last && (is_pre_vote || request.vote.leader_id.term > floor.term)
         })

@@ -478,7 +478,7 @@ fn describe(
             }
         })
         .collect();
-    let at = stored.log_id().as_ref().map(wire::log_id_to_wire).unwrap_or_default();
+    let at = stored.log_id().as_ref().map_or_default(wire::log_id_to_wire);
     v1::Membership {
         log_term: at.term,
         log_index: at.index,

@@ -64,8 +64,8 @@ pub async fn begin_log(
 
 /// Returns the last entry of a member, from its log or, if that is newer, from its checkpoint.
 pub fn last_entry(store: &Store, log: &LogStore) -> LogPosition {
-    let sealed = store.checkpoint().map(|checkpoint| checkpoint.applied).unwrap_or_default();
-    let logged = log.last_log_id().as_ref().map(log_position).unwrap_or_default();
+    let sealed = store.checkpoint().map_or_default(|checkpoint| checkpoint.applied);
+    let logged = log.last_log_id().as_ref().map_or_default(log_position);
     if logged.index < sealed.index { sealed } else { logged }
 }
 

@@ -23,7 +23,7 @@ impl RecentMisses {
             return true;
         }
         let less = |left: u64| left.checked_sub(1);
-        self.groups_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok()
+        self.groups_left.try_update(Ordering::Relaxed, Ordering::Relaxed, less).is_ok()
     }
 }
 

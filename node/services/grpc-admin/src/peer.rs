@@ -369,7 +369,7 @@ impl v1::peer_server::Peer for PeerService {
             .handle_transfer_leader(transfer)
             .await
             .map_err(|error| raft_stopped(&error))?;
-        let refused = answer.err().map(|error| error.to_string()).unwrap_or_default();
+        let refused = answer.err().map_or_default(|error| error.to_string());
         Ok(Response::new(v1::TransferResponse { refused }))
     }
 

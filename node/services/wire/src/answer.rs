@@ -64,10 +64,9 @@ pub fn event(recorded: &RecordedEvent) -> v1::Event {
         key_id: recorded
             .key_name()
             .and_then(|_| recorded.key_id())
-            .map(|id| id.to_string())
-            .unwrap_or_default(),
+            .map_or_default(|id| id.to_string()),
         upcast_error: String::new(),
-        traceparent: recorded.record().trace().map(|it| it.to_string()).unwrap_or_default(),
+        traceparent: recorded.record().trace().map_or_default(|it| it.to_string()),
     }
 }
 

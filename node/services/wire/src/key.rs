@@ -109,7 +109,7 @@ pub fn key_rules_page(
     }
     let page: Vec<_> =
         keys.rules().skip_while(|rule| token(rule).as_str() <= after).take(KEYS_PAGE_MAX).collect();
-    let next_page_token = page.get(KEYS_PAGE_MAX - 1).copied().map(token).unwrap_or_default();
+    let next_page_token = page.get(KEYS_PAGE_MAX - 1).copied().map_or_default(token);
     let rules = page.into_iter().map(|rule| {
         let streams = match rule.target.clone() {
             RuleTarget::Stream(stream_id) => Streams::StreamId(stream_id),
@@ -126,7 +126,7 @@ pub fn encryption_key(key: &Key) -> v1::EncryptionKey {
         erased: key.is_erased(),
         created_at_us: key.created_us,
         erased_at_us: key.erased_us.unwrap_or_default(),
-        master_key_id: key.wrapped.as_ref().map(|it| it.master.to_string()).unwrap_or_default(),
+        master_key_id: key.wrapped.as_ref().map_or_default(|it| it.master.to_string()),
     }
 }
 

@@ -39,7 +39,7 @@ impl FromMetadata {
         }
         let read = serde_json::from_slice::<Keys>(metadata).ok();
         let read = read.or_else(|| serde_json::from_slice(&repaired_json(metadata)?).ok());
-        read.map(Self::from).unwrap_or_default()
+        read.map_or_default(Self::from)
     }
 }
 

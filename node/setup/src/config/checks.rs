@@ -56,7 +56,7 @@ struct Problems<'a> {
 impl Problems<'_> {
     fn add(&mut self, field: &str, message: String) {
         let origin = self.origins.iter().find(|(path, _)| path == field);
-        let origin = origin.map(|(_, origin)| origin.clone()).unwrap_or_default();
+        let origin = origin.map_or_default(|(_, origin)| origin.clone());
         self.found.push(Problem { field: field.to_owned(), origin, message });
     }
 }

@@ -179,7 +179,7 @@ impl Merge {
                     || self.leaves.iter().find(|leaf| leaf.rsplit('.').next() == Some(&name));
                 let hint = match nearest(&name, candidates) {
                     Some(near) => did_you_mean(near),
-                    None => elsewhere().map(|leaf| did_you_mean(leaf)).unwrap_or_default(),
+                    None => elsewhere().map_or_default(|leaf| did_you_mean(leaf)),
                 };
                 self.add_problem(&inner, origin, format!("unknown key{hint}"));
             }
@@ -198,7 +198,7 @@ impl Merge {
                 self.set(&Override { origin: name, path: path.clone(), value });
             } else if !is_foreign(&name, &value) {
                 let known = variables.iter().map(|(variable, _)| variable.as_str());
-                let hint = nearest(&name, known).map(did_you_mean).unwrap_or_default();
+                let hint = nearest(&name, known).map_or_default(did_you_mean);
                 self.add_problem(&name, &name, format!("unknown variable{hint}"));
             }
         }
@@ -220,8 +220,7 @@ impl Merge {
             }
             None => {
                 let hint = nearest(path, self.leaves.iter().map(String::as_str))
-                    .map(did_you_mean)
-                    .unwrap_or_default();
+                    .map_or_default(did_you_mean);
                 self.add_problem(path, origin, format!("unknown key{hint}"));
             }
         }

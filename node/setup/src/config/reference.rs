@@ -29,7 +29,7 @@ impl Config {
             let name = path.split('.').next().unwrap_or_default();
             if name != section {
                 section = name;
-                let about = property(&schema, name).map(description).unwrap_or_default();
+                let about = property(&schema, name).map_or_default(description);
                 let _ = write!(
                     text,
                     "\n## {name}\n\n{about}\n\n\
@@ -37,7 +37,7 @@ impl Config {
                 );
             }
             let leaf = property(&schema, path).unwrap_or(&Value::Null);
-            let default = at(&defaults, path).map(format_default).unwrap_or_default();
+            let default = at(&defaults, path).map_or_default(format_default);
             let _ = writeln!(
                 text,
                 "| `{path}` | `{}` | {default} | {} | {} |",

@@ -22,14 +22,13 @@ const LOCAL: &str = "host: localhost";
 
 #[tokio::test]
 async fn all_pages_work_in_chromium() {
-    check_browser("chromium", "playwright-core@1.64.1 axe-core@4.14.1", "browser.mjs").await;
+    check_browser("chromium", "playwright-core@1.66.1 axe-core@4.14.2", "browser.mjs").await;
 }
 
 #[tokio::test]
 #[ignore = "`.ci/run release` runs it"]
 async fn layout_and_script_work_in_firefox() {
-    // Later versions need Node.js 22.
-    check_browser("firefox-esr", "puppeteer-core@24.43.1", "firefox.mjs").await;
+    check_browser("firefox-esr", "puppeteer-core@26.3.0", "firefox.mjs").await;
 }
 
 async fn check_browser(browser: &str, packages: &str, file: &str) {

@@ -116,8 +116,8 @@ pub fn describe(answer: &api::ReadResponse) -> String {
     match answer.content.as_ref().unwrap() {
         Content::Event(_) => {
             let read = answer.clone().into_event().unwrap().unwrap();
-            let link = read.link.map(|link| name(&link) + ">").unwrap_or_default();
-            link + &read.event.as_ref().map(name).unwrap_or_default()
+            let link = read.link.map_or_default(|link| name(&link) + ">");
+            link + &read.event.as_ref().map_or_default(name)
         }
         Content::Confirmation(_) => "confirmed".to_owned(),
         Content::Checkpoint(it) => format!("checkpoint:{}", it.commit_position),

@@ -60,7 +60,7 @@ impl Attempts {
         let all = self.lock();
         let found = all.get(&store.uid().unwrap_or_default());
         let current = found.filter(|it| it.number == store.metadata.generation);
-        current.map(|it| it.attempts.clone()).unwrap_or_default()
+        current.map_or_default(|it| it.attempts.clone())
     }
 
     pub(super) fn record(&self, store: &EventStore, change: &Change, attempt: Attempt) {

@@ -29,7 +29,7 @@ impl Change {
         });
         let definition = v1::SchemaDefinition {
             description: spec.description.clone(),
-            json_schema: spec.json_schema.as_ref().map(ToString::to_string).unwrap_or_default(),
+            json_schema: spec.json_schema.as_ref().map_or_default(ToString::to_string),
             rules: spec.rules.clone(),
             upcasts: upcasts.collect(),
         };

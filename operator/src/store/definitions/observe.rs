@@ -76,8 +76,7 @@ async fn read_stored(
     }
     if store.spec.encryption.is_some() {
         // The leader asks all members, so this call can fail while the others work.
-        found.master_keys =
-            nodes.key_status(leader).await.map(|it| it.master_keys).unwrap_or_default();
+        found.master_keys = nodes.key_status(leader).await.map_or_default(|it| it.master_keys);
     }
     if !store.spec.schemas.is_empty() {
         found.schemas = nodes.schemas(leader).await?;

@@ -122,14 +122,14 @@ pub fn awaits_encryption(store: &EventStore) -> bool {
 
 /// Whether streams that the specification encrypts may have no rule in the store.
 fn lacks_rules(store: &EventStore, observed: &Observed) -> bool {
-    let current = observed.stored.as_ref().map(|it| it.rules.as_slice()).unwrap_or_default();
+    let current = observed.stored.as_ref().map_or_default(|it| it.rules.as_slice());
     let mut wanted = store.spec.encryption.iter().flat_map(|it| &it.streams).map(convert_rule);
     wanted.any(|rule| current.iter().all(|it| it.streams != rule.streams))
 }
 
 /// The links that the operator has created or adopted.
 pub fn owned_links(store: &EventStore) -> &[String] {
-    store.status.as_ref().map(|status| status.links.as_slice()).unwrap_or_default()
+    store.status.as_ref().map_or_default(|status| status.links.as_slice())
 }
 
 /// Whether the status says that the store has the definitions of this generation.

@@ -68,7 +68,7 @@ pub(super) fn rules(spec: &RetentionSpec) -> v1::Retention {
     });
     v1::Retention {
         rules: rules.collect(),
-        schedule: window.map(|window| window.schedule.clone()).unwrap_or_default(),
+        schedule: window.map_or_default(|window| window.schedule.clone()),
         window_ms: window.map_or(0, |window| milliseconds(window.duration)),
         hold_ms_max: spec.max_hold.map_or(0, milliseconds),
     }

@@ -190,7 +190,7 @@ pub(super) fn set_view(set: &StatefulSet) -> SetView {
         uid: set.uid().unwrap_or_default(),
         claim_bytes: claims.as_ref().and_then(|claim| bytes(&claim.size)).unwrap_or(0),
         claim_class: claims.as_ref().and_then(|claim| claim.class.clone()),
-        claim_metadata: claims.map(|claim| claim.metadata).unwrap_or_default(),
+        claim_metadata: claims.map_or_default(|claim| claim.metadata),
         image: set.spec.as_ref().and_then(|spec| pod::node_image(spec.template.spec.as_ref())),
         pod_refusal: None,
     }

@@ -186,7 +186,7 @@ async fn is_lost(client: &Client, claim: &PersistentVolumeClaim) -> bool {
         return false;
     };
     let required = volume.spec.and_then(|spec| spec.node_affinity?.required);
-    let terms = required.map(|required| required.node_selector_terms).unwrap_or_default();
+    let terms = required.map_or_default(|required| required.node_selector_terms);
     let selected = claim.annotations().get(SELECTED_NODE).map(String::as_str);
     let selectors: Option<Vec<_>> =
         terms.iter().map(|term| machine_selectors(term, selected)).collect();

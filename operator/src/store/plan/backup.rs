@@ -74,8 +74,10 @@ pub fn next_scheduled_time(schedule: &str, moment: Timestamp) -> Result<Timestam
     let mut options = ParseOptions::default();
     options.fallback_timezone_option = FallbackTimezoneOption::UTC;
     let parsed = parse_crontab_with(&schedule, options).map_err(|error| one_line(&error))?;
-    let next = parsed.find_next(MakeTimestamp(moment)).map_err(|error| one_line(&error))?;
-    Ok(next.timestamp())
+    // `k8s-openapi` and `cronexpr` have the times of different versions of `jiff`.
+    let next = MakeTimestamp::from_second(moment.as_second()).and_then(|it| parsed.find_next(it));
+    let next = next.map_err(|error| one_line(&error))?.timestamp();
+    Timestamp::from_second(next.as_second()).map_err(|error| error.to_string())
 }
 
 /// The interval of an `@every` schedule.

@@ -260,7 +260,7 @@ fn fence(
 }
 
 fn set_aside(pod: &PodView, node: &NodeView, message: String) -> RemediationStep {
-    let nonce = node.fence.as_ref().map(|fence| fence.nonce.clone()).unwrap_or_default();
+    let nonce = node.fence.as_ref().map_or_default(|fence| fence.nonce.clone());
     let action =
         Action::SetAside { pod: pod.name.clone(), volume_id: node.volume_id.clone(), nonce };
     RemediationStep::acting(vec![action], message)
@@ -618,7 +618,7 @@ fn format_time(epoch_us: u64) -> String {
 
 fn progress_seen_at(observed: &Observed) -> String {
     let known = observed.status.progress.as_ref();
-    known.map(|known| known.seen_at.0.to_string()).unwrap_or_default()
+    known.map_or_default(|known| known.seen_at.0.to_string())
 }
 
 fn join_ids(ids: &[u64]) -> String {

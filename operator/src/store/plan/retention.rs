@@ -64,7 +64,7 @@ pub fn plan(observed: &Observed, plan: &mut Plan) {
             finding(Some(false), reason::RETENTION_DELAYED, message)
         }
         Some(_) if awaited.is_some() => {
-            let why = awaited.map(String::as_str).unwrap_or_default();
+            let why = awaited.map_or_default(String::as_str);
             let message = format!("Changed rules keep all events for now. {why}");
             finding(Some(false), reason::RETENTION_DELAYED, message)
         }

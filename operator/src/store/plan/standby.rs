@@ -236,8 +236,7 @@ fn promote(observed: &Observed, wanted: &StandbySpec) -> Option<(Option<Action>,
                 "is not told to close, and may still serve"
             };
             let last = event_time(report.last_event_us)
-                .map(|time| format!(", which follow {}", time.0))
-                .unwrap_or_default();
+                .map_or_default(|time| format!(", which follow {}", time.0));
             let message = format!(
                 "The source {why}.{error} To give up its events from position {} on{last}, set spec.standby.approveLoss to {nonce}.",
                 report.position

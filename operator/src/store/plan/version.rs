@@ -144,8 +144,7 @@ fn refusal(observed: &Observed) -> Option<String> {
         reason_to_refuse(&versions, level, &wanted).or_else(|| tls_refusal(observed, &wanted))
     }?;
     let applied = observed.set.as_ref().and_then(|set| set.image.as_deref());
-    let current =
-        applied.map(|image| format!(" (the current image is {image})")).unwrap_or_default();
+    let current = applied.map_or_default(|image| format!(" (the current image is {image})"));
     Some(format!(
         "{why} The objects stay unchanged until spec.image names an allowed version{current}."
     ))

@@ -64,13 +64,13 @@ pub(crate) async fn apply(context: &Context, seen: &Observation) -> Result<Repor
     let admin = admin.map(|it| it.metadata);
     let foreign_admin = check_name::<ServiceAccount>(admin.as_ref(), store).err();
 
-    let current = mounted.as_ref().map(|it| it.files.clone()).unwrap_or_default();
+    let current = mounted.as_ref().map_or_default(|it| it.files.clone());
     let observed =
         Box::pin(observe::observe(context, seen, current, foreign_admin.is_none())).await;
     let mut observed = with_action_name(SECURE, observed)?;
     let (user_secrets, taken_names) = Box::pin(read_user_secrets(client, store)).await?;
     let files_of = |(user, found): (&String, &Option<Stored>)| {
-        (user.clone(), found.as_ref().map(|it| it.files.clone()).unwrap_or_default())
+        (user.clone(), found.as_ref().map_or_default(|it| it.files.clone()))
     };
     observed.users = user_secrets.iter().map(files_of).collect();
     if let Some(foreign) = foreign_secret.as_ref().or(foreign_map.as_ref()) {
@@ -275,7 +275,7 @@ async fn write_client_secrets(
 ) -> Result<(), Error> {
     let wanted = &store.spec.tls.client_certificates;
     let status = store.status.as_ref().and_then(|status| status.security.as_ref());
-    let mut holders = status.map(|status| status.client_certificates.clone()).unwrap_or_default();
+    let mut holders = status.map_or_default(|status| status.client_certificates.clone());
     holders.retain(|holder| !wanted.contains(holder));
     holders.extend_from_slice(wanted);
     for holder in &holders {
@@ -289,7 +289,7 @@ async fn write_client_secrets(
             plan.problems.push(format!("{foreign}."));
             continue;
         }
-        let current = found.as_ref().map(|it| it.files.clone()).unwrap_or_default();
+        let current = found.as_ref().map_or_default(|it| it.files.clone());
         let next =
             plan::plan_client(&plan.keyring, &plan.trusted_by_clients, holder, &current, now)?;
         write_secret(client, store, &name, found.as_ref(), &next).await?;

@@ -190,8 +190,7 @@ pub(crate) async fn observe(
             .security
             .authority
             .as_ref()
-            .map(|found| PublicAuthorities::read(&found.files))
-            .unwrap_or_default(),
+            .map_or_default(|found| PublicAuthorities::read(&found.files)),
         callers: Callers {
             issuer,
             has_admin,

@@ -101,7 +101,7 @@ fn certificates(pem: &str) -> Vec<String> {
 
 /// Whether the nodes show this certificate to the clients of a Service.
 fn covers_service(store: &EventStore, pem: &[u8]) -> bool {
-    let names = certificate::describe(pem).map(|it| it.names).unwrap_or_default();
+    let names = certificate::describe(pem).map_or_default(|it| it.names);
     let has = |name: &str| names.iter().any(|it| it.eq_ignore_ascii_case(name));
     service_names(store).iter().any(|service| {
         has(service)

@@ -348,7 +348,7 @@ fn describe_file(kind: &str, file: &Value) -> String {
     let describe = |pem: &str| {
         let found = certificate::describe(pem.as_bytes()).ok()?;
         // The certificates of the table begin at 0, and differ by their ends.
-        let end = Some(found.validity.not_after).filter(|_| found.validity.not_before == 0);
+        let end = (found.validity.not_before == 0).then_some(found.validity.not_after);
         Some(format!("{:?} until {}", found.names, end.unwrap_or_default()))
     };
     blocks.filter_map(describe).collect::<Vec<_>>().join(", ")

@@ -91,7 +91,7 @@ impl Job {
             append: self.request.clone(),
             // 0 would select the server's default.
             timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1),
-            traceparent: self.trace.map(|context| context.to_string()).unwrap_or_default(),
+            traceparent: self.trace.map_or_default(|context| context.to_string()),
         }
     }
 

@@ -71,7 +71,7 @@ impl Multiplexer {
         let item = v1::MultiplexedItem {
             request: Some(request),
             timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1),
-            traceparent: TraceParent::current().map(|it| it.to_string()).unwrap_or_default(),
+            traceparent: TraceParent::current().map_or_default(|it| it.to_string()),
         };
         let Some(answered) = lock(&items).submit(item) else { return Ok(None) };
         let ended =

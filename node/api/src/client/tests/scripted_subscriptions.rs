@@ -74,7 +74,7 @@ fn page<T>(items: Vec<(String, T)>, token: &str) -> (Vec<T>, String) {
         last = name;
         page.push(item);
     }
-    (page, rest.peek().map(|_| last).unwrap_or_default())
+    (page, rest.peek().map_or_default(|_| last))
 }
 
 #[tonic::async_trait]

@@ -164,7 +164,7 @@ fn explain(error: Error, event_id: Uuid) -> Failure {
     if !error.retryable() {
         return error.into();
     }
-    let cause = hint_for(&error).map(|hint| format!("{hint}; ")).unwrap_or_default();
+    let cause = hint_for(&error).map_or_default(|hint| format!("{hint}; "));
     let hint =
         format!("{cause}repeat the append with `--id {event_id}`, so that it is stored only once");
     Failure::Hinted { source: Box::new(error), hint }

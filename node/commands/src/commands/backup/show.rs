@@ -263,7 +263,7 @@ pub fn print_removed(
     for id in removed {
         output.line(id)?;
     }
-    let kept = kept.map(|kept| format!(", {kept} kept")).unwrap_or_default();
+    let kept = kept.map_or_default(|kept| format!(", {kept} kept"));
     let (removal, rest) = if dry_run {
         ("would be removed", "would not be needed any more")
     } else {

@@ -143,7 +143,7 @@ impl ExportFenced {
         fenced.retain(|(_, it)| self.member.is_none_or(|id| id == it.node_id));
         let refuse = |message: String, hint| Err(Failure::Finding { message, hint });
         let Some((endpoint, member)) = fenced.pop() else {
-            let id = self.member.map(|id| format!(" with id {id}")).unwrap_or_default();
+            let id = self.member.map_or_default(|id| format!(" with id {id}"));
             return refuse(
                 format!("no fenced member{id} answers"),
                 "add its address to --endpoint, and check that it runs",

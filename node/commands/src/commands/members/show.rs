@@ -34,7 +34,7 @@ pub const fn member_role(member: &v1::Member) -> &'static str {
 
 pub fn print_members(answer: &v1::MembersResponse, output: &mut Output) -> Result<(), Failure> {
     let membership = answer.membership.as_ref();
-    let members = membership.map(|membership| membership.members.as_slice()).unwrap_or_default();
+    let members = membership.map_or_default(|membership| membership.members.as_slice());
     let joint = membership.is_some_and(|membership| membership.joint);
     if output.is_json() {
         return output.json(&PrintedMembers {

@@ -192,8 +192,7 @@ fn print(left: &Printed, done: &str, output: &mut Output) -> Result<(), Failure>
     if output.is_json() {
         return output.json(left);
     }
-    let first =
-        left.first_version.map(|first| format!(", starts at version {first}")).unwrap_or_default();
+    let first = left.first_version.map_or_default(|first| format!(", starts at version {first}"));
     let stream = crate::output::escape_control(&left.stream);
     let Printed { last_version, position, .. } = left;
     output.line(&format!(

@@ -68,8 +68,8 @@ fn keys_of_a_run_are_strictly_ascending() {
     assert!(keys.is_sorted_by(|one, other| one < other));
     // Heads: a, b, ab, $streams; ids: 4 + 4 + 1; one removal; creations: a, b, ab, $streams.
     let count = |kind: u8| keys.iter().filter(|key| key[0] == kind).count();
-    assert_eq!([b'H', b'I', b'D', b'L'].map(count), [4, 9, 1, 4]);
-    assert_eq!([b'V', b'G'].map(count), [7, 8]);
+    assert_eq!(b"HIDL".map(count), [4, 9, 1, 4]);
+    assert_eq!(b"VG".map(count), [7, 8]);
 }
 
 #[test]

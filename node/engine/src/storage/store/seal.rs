@@ -113,7 +113,7 @@ impl Store {
                 records.push(new_records);
                 runs.push(new_run);
             }
-            let mut key_runs = now.map(|now| now.key_runs.clone()).unwrap_or_default();
+            let mut key_runs = now.map_or_default(|now| now.key_runs.clone());
             key_runs.extend(key_run);
             let end_position = positions.end;
             Ok(Checkpoint {

@@ -115,7 +115,7 @@ impl JsonSchema {
 /// Blocks. Returns the keywords and formats of a valid JSON Schema that validation ignores.
 pub fn ignored_keywords(text: &str) -> Vec<String> {
     let Ok(schema) = parse(text) else { return Vec::new() };
-    Shape::of(&schema).map(|shape| shape.ignored.into_iter().collect()).unwrap_or_default()
+    Shape::of(&schema).map_or_default(|shape| shape.ignored.into_iter().collect())
 }
 
 pub(super) fn parse(text: &str) -> Result<Value, DefinitionError> {

@@ -111,7 +111,7 @@ impl Upcaster {
                 revision::of_all_types(&self.schemas)
             } else {
                 let upcasts = self.registry.upcasts(&self.schemas, event_type);
-                upcasts.map(|upcasts| upcasts.revision.clone()).unwrap_or_default()
+                upcasts.map_or_default(|upcasts| upcasts.revision.clone())
             };
             v1::UpcastRevision { event_type: event_type.to_owned(), revision }
         };

@@ -100,7 +100,7 @@ impl Linker {
         let stopped = links.iter().filter(|(_, link)| !link.running).count();
         self.metrics.links().set_links(tasks.len() - failing, stopped, failing);
         let oldest = tasks.values().filter_map(|task| *task.runner.behind_since.lock()).min();
-        self.metrics.links().set_lag(oldest.as_ref().map(Instant::elapsed).unwrap_or_default());
+        self.metrics.links().set_lag(oldest.as_ref().map_or_default(Instant::elapsed));
     }
 
     fn spawn(&self, member: &Arc<Member>, name: &str, run: LinkRun) -> Task {

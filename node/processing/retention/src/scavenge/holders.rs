@@ -67,7 +67,7 @@ impl Holders {
         let entry = if let Some(stream_id) = selector.and_then(Selector::stream) {
             self.by_stream.entry(stream_id.to_owned())
         } else {
-            let prefix = selector.map(Selector::stream_prefix).unwrap_or_default();
+            let prefix = selector.map_or_default(Selector::stream_prefix);
             self.prefix_lengths.insert(prefix.len());
             self.by_prefix.entry(prefix.to_owned())
         };

@@ -17,8 +17,7 @@ pub(super) fn describe_clock_ahead(newest_us: u64, at_us: u64) -> Option<String>
     if u128::from(newest_us.saturating_sub(at_us)) <= limits::CLOCK_AHEAD_MAX.as_micros() {
         return None;
     }
-    let until =
-        round_up_to_minute(newest_us).map(|minute| format!(" until {minute}")).unwrap_or_default();
+    let until = round_up_to_minute(newest_us).map_or_default(|minute| format!(" until {minute}"));
     Some(format!(
         "the newest event is dated ahead of this node's clock: all new events get the same time{until}"
     ))

@@ -88,7 +88,7 @@ pub fn time_ahead_us(report: &v1::ConsistencyReport) -> u64 {
         Some(Data::Log(log)) => Some(log),
         _ => None,
     });
-    log.map(|log| log.time_ahead_us).unwrap_or_default()
+    log.map_or_default(|log| log.time_ahead_us)
 }
 
 /// The result of one check.

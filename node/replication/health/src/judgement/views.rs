@@ -231,7 +231,7 @@ impl<'a> Views<'a> {
         let leaders = self.answered.iter().filter(|view| view.role() == v1::Role::Leader);
         let leader = leaders.max_by_key(|view| view.term);
         let membership = leader.and_then(|leader| leader.membership.clone());
-        membership.map(|membership| membership.members).unwrap_or_default()
+        membership.map_or_default(|membership| membership.members)
     }
 }
 

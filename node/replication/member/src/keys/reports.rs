@@ -45,7 +45,7 @@ pub fn report_and_update_locations(
         ids.iter().map(|id| (id.to_string(), files.names.get(id).cloned().unwrap_or_default()));
     v1::ReportKeysResponse {
         master_keys: named.collect(),
-        newest_master_key: newest.map(|key| key.id().to_string()).unwrap_or_default(),
+        newest_master_key: newest.map_or_default(|key| key.id().to_string()),
         problems: files.problems.clone(),
         seal,
         copies,

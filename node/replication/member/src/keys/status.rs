@@ -66,7 +66,7 @@ pub fn describe(keys: &Keys, reports: &[Report]) -> v1::KeyStatusResponse {
     }
     for url in keys.locations() {
         let checked = check_location(url, reports, keys.erasure_revision());
-        let problem = checked.as_ref().err().map(ToString::to_string).unwrap_or_default();
+        let problem = checked.as_ref().err().map_or_default(ToString::to_string);
         ids.extend(checked.unwrap_or_default());
         locations.push(v1::KeyLocation {
             url: url.clone(),

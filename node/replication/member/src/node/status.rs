@@ -93,12 +93,11 @@ fn describe_member(member: &Member, status: &mut v1::StatusResponse) {
     let is_current = member.log().vote_term() <= metrics.current_term;
     status.leader_id = metrics.current_leader.filter(|_| is_current).unwrap_or_default();
     status.committed_index =
-        metrics.local_committed.as_ref().map(openraft::LogId::index).unwrap_or_default();
-    status.applied_index =
-        metrics.last_applied.as_ref().map(openraft::LogId::index).unwrap_or_default();
+        metrics.local_committed.as_ref().map_or_default(openraft::LogId::index);
+    status.applied_index = metrics.last_applied.as_ref().map_or_default(openraft::LogId::index);
     status.held_index = member.held_index();
     status.append_room = Some(v1::AppendRoom {
-        full: member.full().map(|full| full.cause().to_owned()).unwrap_or_default(),
+        full: member.full().map_or_default(|full| full.cause().to_owned()),
         full_followers: if member.leads() { member.intake().full_followers() } else { Vec::new() },
     });
     status.membership = Some(member.membership_in(&metrics));
@@ -144,7 +143,7 @@ fn describe_fenced(fenced_member: &FencedMember, status: &mut v1::StatusResponse
         at_us: fence.at_us,
         last_group_term: holdings.last_group.term,
         last_group_index: holdings.last_group.index,
-        last_group_digest: holdings.last_group_digest.map(Vec::from).unwrap_or_default().into(),
+        last_group_digest: holdings.last_group_digest.map_or_default(Vec::from).into(),
         older_copy: fence.older_copy,
     });
 }

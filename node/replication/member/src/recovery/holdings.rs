@@ -66,7 +66,7 @@ pub(super) async fn replay_log(
     log: &LogStore,
     end: LogPosition,
 ) -> Result<(Engine, LogPosition), HoldingsError> {
-    let applied = store.checkpoint().map(|checkpoint| checkpoint.applied).unwrap_or_default();
+    let applied = store.checkpoint().map_or_default(|checkpoint| checkpoint.applied);
     let mut engine = snapshot::engine(store)?;
     let mut last_group = applied;
     let mut reader = log.clone().get_log_reader().await;

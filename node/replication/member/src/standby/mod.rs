@@ -213,7 +213,7 @@ impl Node {
             last_event_us: manifest.map_or(0, |it| it.last_event_us),
             lag_ms: lag.as_millis() as u64,
             source_seen_us,
-            point_id: point.map(|it| it.id).unwrap_or_default(),
+            point_id: point.map_or_default(|it| it.id),
             error: errors.into_iter().flatten().next().cloned().or(hanging).unwrap_or_default(),
             bytes_total: fetching.bytes_total,
             bytes_done: fetching.bytes_done,

@@ -36,7 +36,7 @@ pub(super) fn refused_peer(chain: &[CertificateDer<'_>], error: &Error) -> Peer 
         other => (Reason::InvalidSignature, other.to_string()),
     };
     let described = chain.first().and_then(|leaf| certificate::describe_der(leaf).ok());
-    let names = format!("{:.200}", described.map(|it| it.names).unwrap_or_default().join(","));
+    let names = format!("{:.200}", described.map_or_default(|it| it.names).join(","));
     Peer::Refused(reason, format!("the client certificate {names:?} is refused: {cause}"))
 }
 

@@ -106,7 +106,7 @@ impl Trust {
     /// The first member name for which the certificate is valid.
     fn member_name(&self, leaf: &CertificateDer<'_>) -> Result<&ServerName<'static>, Error> {
         self.member_names.iter().find(|name| is_valid_for(leaf, name)).ok_or_else(|| {
-            let names = certificate::describe_der(leaf).map(|it| it.names).unwrap_or_default();
+            let names = certificate::describe_der(leaf).map_or_default(|it| it.names);
             Error::General(format!("none of the names {names:?} is in tls.memberNames"))
         })
     }

@@ -55,7 +55,7 @@ impl Lag {
                 "the leader {} uploads nothing: it lacks backup.continuous_url",
                 leader.name
             );
-            self.report(Some(status).filter(|_| answer.is_some() && seal.is_none()));
+            self.report((answer.is_some() && seal.is_none()).then_some(status));
         }
     }
 

@@ -101,7 +101,7 @@ impl BackupsService {
             return asked;
         }
         let member = self.node.member();
-        member.map(|member| member.identity().cluster_id.clone()).unwrap_or_default()
+        member.map_or_default(|member| member.identity().cluster_id.clone())
     }
 
     /// Runs a job on a repository on another thread. The job is cancelled when the caller ends the call or the node

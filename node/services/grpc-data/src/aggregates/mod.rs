@@ -157,7 +157,7 @@ impl AggregatesService {
             let admitted = self.upcasts.admit(is_upcast, &member, deadline.next()).await?;
             let upcaster = admitted.as_ref().map(Upcasting::current);
             let of_fold = upcaster.as_ref().filter(|_| matches!(kind, ReadKind::Aggregate));
-            let snapshot_metadata = of_fold.map(Upcaster::snapshot_metadata).unwrap_or_default();
+            let snapshot_metadata = of_fold.map_or_default(Upcaster::snapshot_metadata);
             let run =
                 Run { member: &member, metrics: self.admission.metrics(), deadline, upcaster };
             let (aggregate, covered) = run.aggregate(selection, start).await?;

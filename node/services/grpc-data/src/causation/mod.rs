@@ -232,7 +232,7 @@ fn watch_losses() -> Arc<LossWatch> {
 /// Converts a page to its events and the token of the next page.
 fn converted(page: &Page) -> (Vec<v1::Event>, String) {
     let events = page.events.iter().map(wire::event).collect();
-    (events, page.next.map(|next| next.to_string()).unwrap_or_default())
+    (events, page.next.map_or_default(|next| next.to_string()))
 }
 
 /// Finds an event by its id, or by the id that its id was made from.

@@ -49,7 +49,7 @@ impl EventQueue {
         let next_position = checkpoint.next_position;
         let (claim, end) = (state.claim(), reader.next_position());
         let reader = &reader.with_claim(claim);
-        let start = checkpoint.start_from.as_ref().map(start_of).unwrap_or_default();
+        let start = checkpoint.start_from.as_ref().map_or_default(start_of);
         let begin = match next_position {
             0 => Source::new(Arc::clone(&selector), start).begin(reader)?.min(end),
             position => position,

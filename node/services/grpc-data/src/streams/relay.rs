@@ -182,7 +182,7 @@ pub(super) fn batch_request(
     append: v1::AppendRequest,
     trace: Option<TraceParent>,
 ) -> v1::AppendBatchRequest {
-    let traceparent = trace.map(|context| context.to_string()).unwrap_or_default();
+    let traceparent = trace.map_or_default(|context| context.to_string());
     v1::AppendBatchRequest { append: Some(append), timeout_ms: 0, traceparent }
 }
 

@@ -36,7 +36,7 @@ impl SubscriptionsService {
         let entries = entries(&leading, &found, from, page_size).await?;
         let next = entries.last().and_then(|last| found.state.parked.first_from(last.version + 1));
         Ok(v1::ListParkedResponse {
-            next_page_token: next.map(|next| next.to_string()).unwrap_or_default(),
+            next_page_token: next.map_or_default(|next| next.to_string()),
             parked: found.state.parked.len(),
             events: entries.into_iter().map(parked_event).collect(),
         })

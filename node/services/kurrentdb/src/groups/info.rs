@@ -19,7 +19,7 @@ impl Store {
         &self,
         of_source: Option<GroupName>,
     ) -> Result<groups::ListResponse, Status> {
-        let prefix = of_source.as_ref().map(GroupName::prefix).unwrap_or_default();
+        let prefix = of_source.as_ref().map_or_default(GroupName::prefix);
         let (mut found, mut page_token) = (Vec::new(), Some(String::new()));
         while let Some(token) = page_token {
             let request = v1::ListSubscriptionsRequest {
@@ -87,8 +87,7 @@ impl Store {
                 place.to_string()
             }
         };
-        let optional =
-            |place: Option<u64>| place.map(u64::cast_signed).map(text).unwrap_or_default();
+        let optional = |place: Option<u64>| place.map(u64::cast_signed).map_or_default(text);
         let mut statuses = subscription.consumer_statuses.into_iter();
         let describe = |name| {
             connection::describe(name, statuses.next().unwrap_or_default(), group.extra_statistics)

@@ -130,7 +130,7 @@ impl Store {
         let source = request.get_ref().options.as_ref().and_then(|options| options.source.as_ref());
         let of_source =
             source.map(|it| GroupName::without_group(it.stream.as_ref(), it.all)).transpose()?;
-        let prefix = of_source.as_ref().map(GroupName::prefix).unwrap_or_default();
+        let prefix = of_source.as_ref().map_or_default(GroupName::prefix);
         let request =
             request.map(|_| Needs::of(Action::SubscriptionList, Scope::SubscriptionPrefix(prefix)));
         self.guard.unary(path!("List"), request, |_| self.list_groups(of_source)).await

@@ -170,7 +170,7 @@ impl Cursor {
                 .store
                 .look_up(move |reader| stream_metadata::current(reader, &stream_id))
                 .await?;
-            current.as_ref().map(StreamLimits::stored_in).unwrap_or_default()
+            current.as_ref().map_or_default(StreamLimits::stored_in)
         } else {
             if let State::Reopened(last) =
                 self.store.look_up(move |reader| State::read(reader, &stream_id)).await?

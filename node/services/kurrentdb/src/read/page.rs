@@ -140,7 +140,8 @@ impl Writer {
             self.0.resize(end + further, 0);
             self.0.copy_within(start..end, start + further);
         }
-        prost::encoding::encode_varint((end - start) as u64, &mut &mut self.0[start - 1..]);
+        let mut length = &mut self.0[start - 1..];
+        prost::encoding::encode_varint((end - start) as u64, &mut length);
     }
 }
 

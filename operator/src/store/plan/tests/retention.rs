@@ -14,7 +14,7 @@ fn rules(pattern: &str) -> v1::Retention {
 fn with_rules(wanted: Option<&str>, current: Option<&str>) -> Observed {
     let mut observed = formed(3, 3);
     observed.desired.retention = wanted.map(rules);
-    let rules = current.map(rules).unwrap_or_default();
+    let rules = current.map_or_default(rules);
     observed.retention = Some(RetentionView { rules, ..RetentionView::default() });
     observed
 }

@@ -31,7 +31,7 @@ pub fn run(reading: &Reading, rules: Rules, output: &mut Output) -> Result<(), F
         surveyed.lines().iter().try_for_each(|line| output.line(line))?;
     }
     let mut faults = faults.into_iter().map(|(line, text)| format!("line {line}: {text}"));
-    let example = faults.next().map(|text| format!(", such as in {text}")).unwrap_or_default();
+    let example = faults.next().map_or_default(|text| format!(", such as in {text}"));
     output.notices(notices.into_iter().chain(faults))?;
     output.flush()?;
     if surveyed.obstacles == 0 {

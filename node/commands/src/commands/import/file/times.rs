@@ -4,7 +4,7 @@ use jiff::civil::DateTime;
 use jiff::fmt::strtime::BrokenDownTime;
 use jiff::fmt::temporal::DateTimeParser;
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, Zoned};
+use jiff::{Timestamp, ZonedDateTime};
 
 use super::fault::{Fault, quoted};
 use super::options::ReadOptions;
@@ -23,7 +23,7 @@ pub fn parse_time(text: &str, options: &ReadOptions) -> Result<i64, Fault> {
             };
             let parts = BrokenDownTime::parse(format, text).map_err(unfit)?;
             if parts.iana_time_zone().is_some() {
-                return Ok(parts.to_zoned().map_err(unfit)?.timestamp().as_microsecond());
+                return Ok(parts.to_zoned_datetime().map_err(unfit)?.timestamp().as_microsecond());
             }
             if let Ok(instant) = parts.to_timestamp() {
                 return Ok(instant.as_microsecond());
@@ -49,7 +49,7 @@ fn parse_instant(text: &str) -> Option<i64> {
     parse(text).or_else(|| parse_number(text)).or_else(|| match text.rsplit_once(' ') {
         Some((local, "UTC" | "GMT" | "Z")) => parse(&format!("{local}Z")),
         Some((local, offset)) if offset.starts_with(['+', '-']) => parse(&[local, offset].concat()),
-        _ => text.parse().ok().map(|zoned: Zoned| zoned.timestamp().as_microsecond()),
+        _ => text.parse().ok().map(|zoned: ZonedDateTime| zoned.timestamp().as_microsecond()),
     })
 }
 

@@ -13,7 +13,7 @@ pub fn convert(recorded: api::RecordedEvent) -> Option<Row> {
     if stream_id.strip_prefix("$$").unwrap_or(&stream_id).starts_with('$') {
         return None;
     }
-    let property = |key| Property::find(&recorded.properties, key).map(text).unwrap_or_default();
+    let property = |key| Property::find(&recorded.properties, key).map_or_default(text);
     let ticks = property(api::CREATED).parse::<u64>().ok().filter(|ticks| *ticks > 0);
     let time = ticks.map_or(RowTime::Missing, |ticks| {
         RowTime::At((ticks / api::TICKS_PER_MICROSECOND).cast_signed())

@@ -89,7 +89,7 @@ fn describe(row: &Row) -> String {
     let findings: Vec<_> = row.findings.iter().map(|it| format!("{it:?}")).collect();
     let mut text = format!("{} {}", event.stream_id, event.event_type);
     for (name, value) in [
-        ("version", row.version().map(|it| it.to_string()).unwrap_or_default()),
+        ("version", row.version().map_or_default(|it| it.to_string())),
         ("time", time),
         ("data", String::from_utf8_lossy(&event.data).into_owned()),
         ("as", event.data_content_type.clone()),
