@@ -10,7 +10,7 @@ from concurrent.futures import Future
 from contextlib import contextmanager
 from functools import wraps
 from queue import Empty, SimpleQueue
-from typing import Any, Concatenate, Generic, ParamSpec, Self, TypeVar
+from typing import Any, Concatenate, Self
 from weakref import WeakSet
 
 import grpc
@@ -25,22 +25,19 @@ from ._core.errors import UnavailableError
 from ._core.events import Event
 from ._core.multiplexed_items import MultiplexedItems
 from ._core.operations import Operations
-from ._core.transport import Call, Headers, Mailbox, T, find_method
+from ._core.transport import Call, Headers, Mailbox, find_method
 from ._core.url import parse_url
 from ._lease import Lease
 from ._multiplexer import Receive
 from .v1.multiplexer_pb2 import MultiplexRequest, MultiplexResponse
 
-P = ParamSpec("P")
-C = TypeVar("C")
 
-
-def connect(url: str, *, encoder: Encoder | None = None) -> "Client":
+def connect(url: str, *, encoder: Encoder | None = None) -> Client:
     """Checks the URL and its files, and returns a client. The first call opens the connection."""
     return Client(url, encoder=encoder)
 
 
-class _Cursor(Generic[T]):
+class _Cursor[T]:
     def __init__(self, cursor: cursors.Cursor[T]) -> None:
         self._cursor = cursor
 
@@ -80,7 +77,7 @@ class Changes(_Cursor[ChangeBatch]):
     """An iterator of batches. Each step declares that the previous batch is saved."""
 
 
-def _run(coroutine: Coroutine[Any, Any, T]) -> T:
+def _run[T](coroutine: Coroutine[Any, Any, T]) -> T:
     try:
         coroutine.send(None)
     except StopIteration as end:
@@ -89,21 +86,21 @@ def _run(coroutine: Coroutine[Any, Any, T]) -> T:
     raise AssertionError("the blocking transport never suspends")
 
 
-def _block(
+def _block[**P, T](
     method: Callable[Concatenate[Operations, P], Coroutine[Any, Any, T]],
-) -> Callable[Concatenate["Client", P], T]:
+) -> Callable[Concatenate[Client, P], T]:
     @wraps(method)
-    def run(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def run(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return _run(method(self._operations, *args, **kwargs))
 
     return run
 
 
-def _iterate(
+def _iterate[**P, C, T](
     method: Callable[Concatenate[Operations, P], C], wrap: Callable[[C], T]
-) -> Callable[Concatenate["Client", P], T]:
+) -> Callable[Concatenate[Client, P], T]:
     @wraps(method)
-    def run(self: "Client", /, *args: P.args, **kwargs: P.kwargs) -> T:
+    def run(self: Client, /, *args: P.args, **kwargs: P.kwargs) -> T:
         return wrap(method(self._operations, *args, **kwargs))
 
     return run
@@ -183,7 +180,7 @@ class _Transport(Channels[grpc.Channel]):
 
         return receive
 
-    async def resolve(self, result: T | Awaitable[T]) -> T:
+    async def resolve[T](self, result: T | Awaitable[T]) -> T:
         if inspect.iscoroutine(result):
             result.close()
         if isinstance(result, Awaitable):

@@ -6,7 +6,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Callable, Coroutine, Iterable
 from contextlib import suppress
 from functools import partial
-from typing import Any, Generic
+from typing import Any
 
 import grpc
 import grpc.aio
@@ -19,7 +19,7 @@ from ._core.short_read import ShortReadCall
 from ._core.transport import Call, Headers, Mailbox
 from ._core.url import Url
 from ._credentials import load_credentials
-from ._lease import C, Connection, Lease
+from ._lease import Connection, Lease
 from ._multiplexer import Multiplexer, Receive
 from .v1.streams_pb2 import AppendRequest, AppendResponse, CheckExpressionRequest, ReadRequest
 
@@ -43,7 +43,7 @@ _OPTIONS: dict[str, int | str] = {
 }
 
 
-class Channels(ABC, Generic[C]):
+class Channels[C](ABC):
     """A retired channel stays open until its other calls have ended."""
 
     def __init__(self, url: Url, open_plain: Callable[..., C], open_secure: Callable[..., C]) -> None:

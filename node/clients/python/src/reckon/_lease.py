@@ -1,7 +1,7 @@
 """A channel with the calls that use it."""
 
 from dataclasses import dataclass, field
-from typing import Any, Generic, Self, TypeVar
+from typing import Any, Self
 
 import grpc
 from google.protobuf.message import Message
@@ -10,17 +10,15 @@ from ._core.calls import needs_new_connection
 from ._core.errors import ReckonError, convert_status
 from ._core.transport import find_method
 
-C = TypeVar("C")
-
 
 @dataclass(eq=False)
-class Connection(Generic[C]):
+class Connection[C]:
     channel: C
     leases: set[object] = field(default_factory=set)
     is_retired: bool = False
 
 
-class Lease(Generic[C]):
+class Lease[C]:
     """Keeps a channel open for a call. It takes no lock, because the garbage collector may release it."""
 
     def __init__(self, connection: Connection[C]) -> None:

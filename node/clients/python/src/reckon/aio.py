@@ -19,7 +19,7 @@ from ._core.encoding import Encoder
 from ._core.errors import UnavailableError
 from ._core.multiplexed_items import MultiplexedItems
 from ._core.operations import Operations
-from ._core.transport import Call, Headers, Mailbox, T, find_method, is_task_cancelled
+from ._core.transport import Call, Headers, Mailbox, find_method, is_task_cancelled
 from ._core.url import parse_url
 from ._lease import Lease
 from ._multiplexer import Receive
@@ -28,7 +28,7 @@ from .v1.multiplexer_pb2 import MultiplexRequest, MultiplexResponse
 __all__ = ["Changes", "Client", "Events", "connect"]
 
 
-def connect(url: str, *, encoder: Encoder | None = None) -> "Client":
+def connect(url: str, *, encoder: Encoder | None = None) -> Client:
     """Checks the URL and its files, and returns a client. The first call opens the connection."""
     return Client(url, encoder=encoder)
 
@@ -97,7 +97,7 @@ class _Transport(Channels[grpc.aio.Channel]):
 
         return receive
 
-    async def resolve(self, result: T | Awaitable[T]) -> T:
+    async def resolve[T](self, result: T | Awaitable[T]) -> T:
         if isinstance(result, Future):
             result = asyncio.wrap_future(result)
         return await result if isinstance(result, Awaitable) else result

@@ -125,7 +125,7 @@ def encode_event(event: NewEvent, encoder: Encoder | None = None) -> event_pb2.N
 
 
 def _create_uuid7() -> UUID:
-    # The standard library has this only since Python 3.14.
+    # `uuid.uuid7` has no lock for its counter, so the ids of two threads can differ in only 32 random bits.
     octets = bytearray((time.time_ns() // 1_000_000).to_bytes(6) + os.urandom(10))
     octets[6], octets[8] = octets[6] & 0x0F | 0x70, octets[8] & 0x3F | 0x80
     return UUID(bytes=bytes(octets))

@@ -3,7 +3,7 @@
 import random
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
-from typing import Any, TypeVar
+from typing import Any
 
 from google.protobuf.message import Message
 from grpc import StatusCode
@@ -22,9 +22,8 @@ from .errors import (
     timed_out,
 )
 from .log import log
-from .transport import Call, Headers, Stop, T, Transport, find_method
+from .transport import Call, Headers, Stop, Transport, find_method
 
-M = TypeVar("M", bound=Message)
 # Processes that seed the shared generator alike must not retry in step.
 _random = random.SystemRandom()
 
@@ -35,7 +34,7 @@ class Caller:
     timeout_s: float
     encoder: Encoder | None = None
 
-    async def call(self, request: Message, response: type[M]) -> M:
+    async def call[M: Message](self, request: Message, response: type[M]) -> M:
         _check_unary(request, response)
         may_have_effect = False
 
@@ -86,7 +85,7 @@ class Caller:
                     raise
                 log.warning("a call cannot be reopened; retrying: %s", error)
 
-    async def _retry(self, attempt: Callable[[float], Awaitable[T]], stop: Stop | None = None) -> T:
+    async def _retry[T](self, attempt: Callable[[float], Awaitable[T]], stop: Stop | None = None) -> T:
         deadline_s = self.transport.now_s() + self.timeout_s
         attempts, attempt_s = 0, limits.ATTEMPT_TIMEOUT_FIRST_S
         reported: ReckonError | None = None

@@ -39,7 +39,7 @@ class Consumer:
     is_stand_in: bool = False
     hung_position: int | None = None
     """In a stand-in, all errors for this event use up retries."""
-    _stand_in: "_StandIn | None" = None
+    _stand_in: _StandIn | None = None
 
     @property
     def runs_inline(self) -> bool:

@@ -4,7 +4,7 @@ from abc import ABC, abstractmethod
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from typing import Any, Generic, Self
+from typing import Any, Self
 
 from google.protobuf.message import Message
 
@@ -18,12 +18,12 @@ from .errors import HistoryChangedError, IncompleteError, ReckonError
 from .events import Event, report_upcast
 from .log import log
 from .revisions import ReadRevisions
-from .transport import Call, Headers, Stop, T
+from .transport import Call, Headers, Stop
 
 OnIncomplete = Callable[[IncompleteError], object]
 
 
-class Cursor(ABC, Generic[T]):
+class Cursor[T](ABC):
     """An iterator over the items of consecutive calls."""
 
     doubt = False
@@ -102,7 +102,7 @@ class Cursor(ABC, Generic[T]):
     async def _handle_break(self, error: ReckonError) -> None: ...
 
 
-class EndlessCursor(Cursor[T]):
+class EndlessCursor[T](Cursor[T]):
     """A cursor that outlasts any outage once it has begun."""
 
     def __init__(self, caller: Caller, subject: str, stop: Stop | None, on_incomplete: OnIncomplete | None) -> None:

@@ -4,7 +4,6 @@ from collections import Counter
 from collections.abc import Awaitable, Callable, Iterable
 from copy import deepcopy
 from dataclasses import dataclass, replace
-from typing import Generic, TypeVar
 
 from reckon.v1.event_pb2 import RemovedEvents
 from reckon.v1.streams_pb2 import ReadAllRequest, ReadFrom, ReadRequest
@@ -19,12 +18,11 @@ from .filters import Filter, Query, encode_filter
 from .recent import RecentFolds
 from .snapshots import DecisionSnapshots, Folded, FoldStart
 
-S = TypeVar("S")
-Decide = Callable[[S], Iterable[NewEvent] | Awaitable[Iterable[NewEvent]]]
+type Decide[S] = Callable[[S], Iterable[NewEvent] | Awaitable[Iterable[NewEvent]]]
 
 
 @dataclass(frozen=True)
-class Decision(Generic[S]):
+class Decision[S]:
     """The result of a decision. `appended` is None if it had no events.
 
     `state` does not include the new events. `version` is the version of that state, as needed for its snapshot; it is
@@ -39,7 +37,7 @@ class Decision(Generic[S]):
 
 
 @dataclass
-class Decider(Generic[S]):
+class Decider[S]:
     caller: Caller
     recent: RecentFolds
     stream: str

@@ -46,7 +46,7 @@ def choose_content_type(value: object) -> str:
 def _is_json(text: str | bytes) -> bool:
     try:
         json.loads(text if isinstance(text, str) else text.decode("utf-8-sig"))
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return False
     return True
 

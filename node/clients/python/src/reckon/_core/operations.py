@@ -37,9 +37,9 @@ from .arguments import (
     encode_stored_time,
     encode_time_bounds,
 )
-from .calls import Caller, M
+from .calls import Caller
 from .cursors import Events, Following, OnIncomplete, Reading, raise_incomplete
-from .decider import Decide, Decider, Decision, S
+from .decider import Decide, Decider, Decision
 from .encoding import Encoder
 from .errors import IncompleteError, invalid
 from .events import Event, Snapshot
@@ -149,7 +149,7 @@ class Operations(SubscriptionOperations):
         )
         return Following(self._caller, request, until_caught_up, stop, on_caught_up, on_incomplete)
 
-    async def decide(
+    async def decide[S](
         self,
         stream: Text,
         initial: S,
@@ -189,7 +189,7 @@ class Operations(SubscriptionOperations):
             )
         return await decider.run(lambda: decider.load_stream(snapshots), attempts)
 
-    async def decide_by_query(
+    async def decide_by_query[S](
         self,
         query: Query,
         stream: Text,
@@ -298,7 +298,7 @@ class Operations(SubscriptionOperations):
         """Like `erase_stream`, for a key that streams can share."""
         return await self._erase(EraseRequest(key=check_text("key", key)))
 
-    async def call(self, request: Message, response: type[M]) -> M:
+    async def call[M: Message](self, request: Message, response: type[M]) -> M:
         """Calls the unary method that takes this message of `reckon.v1`. The request must be safe to send twice."""
         return await self._caller.call(request, response)
 

@@ -3,14 +3,10 @@
 import threading
 from collections import OrderedDict
 from collections.abc import Callable
-from typing import Generic, TypeVar
 
 from . import limits
 from .events import Snapshot
 from .revisions import ALL_TYPES, Revisions
-
-K = TypeVar("K")
-V = TypeVar("V")
 
 
 class RecentFolds:
@@ -40,7 +36,7 @@ class RecentFolds:
         return self._folds.get((stream, version, False)) or self._folds.get((stream, version, True)) or {ALL_TYPES: ""}
 
 
-class BoundedMap(Generic[K, V]):
+class BoundedMap[K, V]:
     """Keeps the entries that were set last."""
 
     def __init__(self, size_max: int) -> None:

@@ -47,7 +47,7 @@ class SnapshotRecord:
     def __init__(self, metadata: bytes) -> None:
         try:
             self._fields: dict[str, Any] = dict(json.loads(metadata))
-        except (ValueError, TypeError):
+        except ValueError, TypeError:
             self._fields = {}
         # Another program or an earlier package has saved the snapshot.
         self.is_foreign = not isinstance(self._fields.get(_REVISIONS_KEY), dict)

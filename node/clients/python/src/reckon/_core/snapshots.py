@@ -2,7 +2,7 @@
 
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
-from typing import Generic, Protocol
+from typing import Protocol
 
 from reckon.v1 import snapshots_pb2
 from reckon.v1.snapshots_pb2 import LoadSnapshotRequest, LoadSnapshotResponse, SaveSnapshotRequest, SaveSnapshotResponse
@@ -20,11 +20,10 @@ from .revisions import MismatchError, ReadRevisions, Revisions, UncheckedError
 from .salt import add_salt
 from .snapshot_record import SnapshotRecord, encode_record, is_plain
 from .states import describe_state, find_change
-from .transport import T
 
 
 @dataclass(frozen=True)
-class FoldStart(Generic[T]):
+class FoldStart[T]:
     """A restored snapshot. The fold calls `check` before it uses the state."""
 
     state: T
@@ -34,7 +33,7 @@ class FoldStart(Generic[T]):
 
 
 @dataclass
-class Folded(Generic[T]):
+class Folded[T]:
     """`last` is the last version or position of the read."""
 
     state: T
@@ -46,13 +45,13 @@ class Folded(Generic[T]):
     doubt: bool = False
 
 
-class Fold(Protocol[T]):
+class Fold[T](Protocol):
     def __call__(self, start: FoldStart[T] | None, *, whole: bool = False) -> Awaitable[Folded[T]]:
         """`whole` refuses missing events, whatever the decision allows."""
 
 
 @dataclass(frozen=True)
-class DecisionSnapshots(Generic[T]):
+class DecisionSnapshots[T]:
     caller: Caller
     recent: RecentFolds
     stream: str
@@ -208,7 +207,7 @@ async def load_snapshot(caller: Caller, request: LoadSnapshotRequest) -> Snapsho
         raise
 
 
-async def _restore(caller: Caller, restore: Callable[[Snapshot], T], snapshot: Snapshot) -> T:
+async def _restore[T](caller: Caller, restore: Callable[[Snapshot], T], snapshot: Snapshot) -> T:
     try:
         state: T = await caller.transport.resolve(restore(snapshot))
         SnapshotRecord(snapshot.raw.metadata).complete(state, snapshot.data)
@@ -223,7 +222,7 @@ def _preview(request: SaveSnapshotRequest) -> Snapshot:
     )
 
 
-async def _fold_whole(fold: Fold[T]) -> Folded[T] | None:
+async def _fold_whole[T](fold: Fold[T]) -> Folded[T] | None:
     try:
         return await fold(None, whole=True)
     except IncompleteError:

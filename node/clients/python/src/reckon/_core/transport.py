@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Coroutine
 from dataclasses import dataclass
 from functools import cache
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from google.protobuf.message import Message
 from google.protobuf.message_factory import GetMessageClass
@@ -13,7 +13,6 @@ from reckon.v1 import cluster_pb2, streams_pb2
 
 from .errors import invalid
 
-T = TypeVar("T")
 Headers = tuple[tuple[str, str], ...]
 
 
@@ -36,7 +35,7 @@ class Call(Protocol):
         """Cancels the call. If the node `is_silent`, later calls use another one."""
 
 
-class Mailbox(Protocol[T]):
+class Mailbox[T](Protocol):
     """A queue between threads or tasks."""
 
     def put(self, item: T) -> None: ...
@@ -53,7 +52,7 @@ class Transport(Protocol):
 
     async def open(self, request: Message, headers: Headers) -> Call: ...
 
-    async def resolve(self, result: T | Awaitable[T]) -> T:
+    async def resolve[T](self, result: T | Awaitable[T]) -> T:
         """Completes the result of a user's function."""
 
     def start_background(self, coroutine: Coroutine[Any, Any, None]) -> object:

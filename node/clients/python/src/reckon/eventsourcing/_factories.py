@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from dataclasses import replace
 from types import TracebackType
-from typing import Any, ClassVar, TypeVar
+from typing import Any, ClassVar
 
 from eventsourcing.dcb.persistence import DCBInfrastructureFactory
 from eventsourcing.domain import DomainEventProtocol, TAggregateID
@@ -31,8 +31,6 @@ from ._recorders import (
 from ._sequence import SKIP_MISSING, LossPolicy
 from ._snapshots import ReckonSnapshotRecorder
 from ._storage import Storage
-
-R = TypeVar("R", bound=ReckonRecorder)
 
 
 class _EventStore(EventStore[TAggregateID]):
@@ -95,7 +93,7 @@ class Factory(_ConnectedFactory, InfrastructureFactory[ReckonTrackingRecorder]):
     def process_recorder(self) -> ReckonProcessRecorder:
         return self._construct(ReckonProcessRecorder, self.PROCESS_RECORDER_TOPIC)
 
-    def _construct(self, base: type[R], variable: str, given: type[R] | None = None) -> R:
+    def _construct[R: ReckonRecorder](self, base: type[R], variable: str, given: type[R] | None = None) -> R:
         topic = self.env.get(variable)
         chosen: type[R] = given or (resolve_topic(topic) if topic else base)
         if not isinstance(chosen, type) or not issubclass(chosen, base):

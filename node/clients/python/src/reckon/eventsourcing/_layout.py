@@ -76,7 +76,7 @@ class Record:
     offset: int | None
 
     @classmethod
-    def parse(cls, event: reckon.Event) -> "Record":
+    def parse(cls, event: reckon.Event) -> Record:
         fields = parse_fields(event.metadata)
         notification_id = get_number(fields, NOTIFICATION_ID)
         offset = None

@@ -4,7 +4,6 @@ import threading
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from dataclasses import dataclass
-from typing import Generic, TypeVar
 
 from eventsourcing.persistence import DataError
 
@@ -17,11 +16,9 @@ from ._numbering import Numbering, read_pages
 
 SKIP_MISSING = "RECKON_SKIP_MISSING_NOTIFICATIONS"
 
-T = TypeVar("T")
-
 
 @dataclass(frozen=True)
-class Selection(Generic[T]):
+class Selection[T]:
     """The events of one reader.
 
     `convert` gets an event with its id, and returns None if its metadata is incomplete. `on_missing` gets the
@@ -79,7 +76,7 @@ class ApplicationSequence:
         self._client = client
         self._numbering = numbering
 
-    def select(self, selection: Selection[T], after: int | None, stop: int | None, limit: int) -> list[T]:
+    def select[T](self, selection: Selection[T], after: int | None, stop: int | None, limit: int) -> list[T]:
         """Returns at most `limit` events, up to the id `stop`."""
         if limit <= 0 or (stop is not None and stop <= (after or 0)):
             return []
@@ -98,7 +95,7 @@ class ApplicationSequence:
             self._numbering.remember(last)
         return items
 
-    def iterate(self, selection: Selection[T], after: int | None, stop: int) -> Iterator[T]:
+    def iterate[T](self, selection: Selection[T], after: int | None, stop: int) -> Iterator[T]:
         """Returns the events up to the id `stop`, without holding them all in memory."""
         with convert_errors():
             start = self._numbering.find_position_after(after)
@@ -110,11 +107,11 @@ class ApplicationSequence:
                     yield item
             selection.check_doubt(read)
 
-    def follow(self, selection: Selection[T], after: int | None) -> "Feed[T]":
+    def follow[T](self, selection: Selection[T], after: int | None) -> Feed[T]:
         stop = threading.Event()
         return Feed(self._follow(selection, after, stop), stop)
 
-    def _follow(self, selection: Selection[T], after: int | None, stop: threading.Event) -> Generator[T]:
+    def _follow[T](self, selection: Selection[T], after: int | None, stop: threading.Event) -> Generator[T]:
         has_doubted = False
 
         def check_doubt(next_position: int) -> None:
@@ -136,7 +133,7 @@ class ApplicationSequence:
                     yield item
 
 
-class Feed(Generic[T]):
+class Feed[T]:
     """The items of a subscription. One thread takes them, and any thread can stop it."""
 
     def __init__(self, items: Generator[T], stop: threading.Event) -> None:
@@ -171,7 +168,7 @@ class Feed(Generic[T]):
                 self._taking.release()
 
 
-def _convert(
+def _convert[T](
     events: Iterable[reckon.Event], selection: Selection[T], after: int | None, stop: int | None
 ) -> Iterator[tuple[Record, T]]:
     previous_id = after or 0

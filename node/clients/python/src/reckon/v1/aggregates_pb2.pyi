@@ -24,7 +24,7 @@ class EventSelection(_message.Message):
     until_us: int
     consistency: _streams_pb2.Consistency
     upcast: bool
-    def __init__(self, stream: _Optional[_Union[StreamSelection, _Mapping]] = ..., all: _Optional[_Union[StoreSelection, _Mapping]] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ..., upcast: bool = ...) -> None: ...
+    def __init__(self, stream: _Optional[_Union[StreamSelection, _Mapping]] = ..., all: _Optional[_Union[StoreSelection, _Mapping]] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ..., upcast: _Optional[bool] = ...) -> None: ...
 
 class StreamSelection(_message.Message):
     __slots__ = ("stream_id", "from_version", "to_version")
@@ -46,7 +46,7 @@ class StoreSelection(_message.Message):
     to_position: int
     filter: _filter_pb2.Filter
     include_system: bool
-    def __init__(self, from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., include_system: bool = ...) -> None: ...
+    def __init__(self, from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., include_system: _Optional[bool] = ...) -> None: ...
 
 class CoveredEvents(_message.Message):
     __slots__ = ("events", "first", "last", "next_position", "removed", "snapshot_version", "filter_failures", "upcast_failures", "erased_events", "doubt", "snapshot_notice", "snapshot_metadata")
@@ -74,7 +74,7 @@ class CoveredEvents(_message.Message):
     doubt: bool
     snapshot_notice: str
     snapshot_metadata: str
-    def __init__(self, events: _Optional[int] = ..., first: _Optional[_Union[EventReference, _Mapping]] = ..., last: _Optional[_Union[EventReference, _Mapping]] = ..., next_position: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., snapshot_version: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., upcast_failures: _Optional[_Union[UpcastFailures, _Mapping]] = ..., erased_events: _Optional[int] = ..., doubt: bool = ..., snapshot_notice: _Optional[str] = ..., snapshot_metadata: _Optional[str] = ...) -> None: ...
+    def __init__(self, events: _Optional[int] = ..., first: _Optional[_Union[EventReference, _Mapping]] = ..., last: _Optional[_Union[EventReference, _Mapping]] = ..., next_position: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., snapshot_version: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., upcast_failures: _Optional[_Union[UpcastFailures, _Mapping]] = ..., erased_events: _Optional[int] = ..., doubt: _Optional[bool] = ..., snapshot_notice: _Optional[str] = ..., snapshot_metadata: _Optional[str] = ...) -> None: ...
 
 class UpcastFailures(_message.Message):
     __slots__ = ("events", "first_position", "first_error")
@@ -116,7 +116,7 @@ class AggregateRequest(_message.Message):
     tagged: bool
     from_snapshot: bool
     snapshot_schema_version: int
-    def __init__(self, events: _Optional[_Union[EventSelection, _Mapping]] = ..., direction: _Optional[_Union[_streams_pb2.Direction, str]] = ..., initial_state: _Optional[bytes] = ..., tagged: bool = ..., from_snapshot: bool = ..., snapshot_schema_version: _Optional[int] = ...) -> None: ...
+    def __init__(self, events: _Optional[_Union[EventSelection, _Mapping]] = ..., direction: _Optional[_Union[_streams_pb2.Direction, str]] = ..., initial_state: _Optional[bytes] = ..., tagged: _Optional[bool] = ..., from_snapshot: _Optional[bool] = ..., snapshot_schema_version: _Optional[int] = ...) -> None: ...
 
 class AggregateResponse(_message.Message):
     __slots__ = ("state", "covered")
@@ -178,7 +178,7 @@ class StatisticsResponse(_message.Message):
     fields: _containers.ScalarMap[str, int]
     fields_truncated: bool
     events_without_object: int
-    def __init__(self, covered: _Optional[_Union[CoveredEvents, _Mapping]] = ..., types: _Optional[_Mapping[str, int]] = ..., types_truncated: bool = ..., fields: _Optional[_Mapping[str, int]] = ..., fields_truncated: bool = ..., events_without_object: _Optional[int] = ...) -> None: ...
+    def __init__(self, covered: _Optional[_Union[CoveredEvents, _Mapping]] = ..., types: _Optional[_Mapping[str, int]] = ..., types_truncated: _Optional[bool] = ..., fields: _Optional[_Mapping[str, int]] = ..., fields_truncated: _Optional[bool] = ..., events_without_object: _Optional[int] = ...) -> None: ...
 
 class ListTypesRequest(_message.Message):
     __slots__ = ("page_token", "consistency")

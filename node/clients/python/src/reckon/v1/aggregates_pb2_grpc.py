@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import aggregates_pb2 as reckon_dot_v1_dot_aggregates__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class AggregatesStub(object):
+class AggregatesStub:
     """Aggregates the JSON data of events in the store, so that clients do not have to read the events. Any node accepts
     every call. Numbers are added exactly: the whole part has up to 128 bits, and there are up to 38 decimals. If an event
     cannot be aggregated, the refusal has the reason NOT_AGGREGATABLE and names the event. An event without data has no
@@ -60,7 +60,7 @@ class AggregatesStub(object):
                 _registered_method=True)
 
 
-class AggregatesServicer(object):
+class AggregatesServicer:
     """Aggregates the JSON data of events in the store, so that clients do not have to read the events. Any node accepts
     every call. Numbers are added exactly: the whole part has up to 128 bits, and there are up to 38 decimals. If an event
     cannot be aggregated, the refusal has the reason NOT_AGGREGATABLE and names the event. An event without data has no
@@ -129,7 +129,7 @@ def add_AggregatesServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Aggregates(object):
+class Aggregates:
     """Aggregates the JSON data of events in the store, so that clients do not have to read the events. Any node accepts
     every call. Numbers are added exactly: the whole part has up to 128 bits, and there are up to 38 decimals. If an event
     cannot be aggregated, the refusal has the reason NOT_AGGREGATABLE and names the event. An event without data has no

@@ -64,7 +64,7 @@ class ExistsArchiveResponse(_message.Message):
     __slots__ = ("exists",)
     EXISTS_FIELD_NUMBER: _ClassVar[int]
     exists: bool
-    def __init__(self, exists: bool = ...) -> None: ...
+    def __init__(self, exists: _Optional[bool] = ...) -> None: ...
 
 class ReadArchiveRequest(_message.Message):
     __slots__ = ("stream_id", "key", "from_version")
@@ -116,7 +116,7 @@ class DeleteArchivesResponse(_message.Message):
     archives: _containers.RepeatedCompositeFieldContainer[Archive]
     has_more: bool
     notices: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, archives: _Optional[_Iterable[_Union[Archive, _Mapping]]] = ..., has_more: bool = ..., notices: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, archives: _Optional[_Iterable[_Union[Archive, _Mapping]]] = ..., has_more: _Optional[bool] = ..., notices: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RestoreArchiveRequest(_message.Message):
     __slots__ = ("stream_id", "key", "target_stream_id", "page_token")
@@ -144,4 +144,4 @@ class RestoreArchiveResponse(_message.Message):
     out_of_order: bool
     erased: int
     next_page_token: str
-    def __init__(self, restored: _Optional[int] = ..., skipped: _Optional[int] = ..., renamed: _Optional[int] = ..., out_of_order: bool = ..., erased: _Optional[int] = ..., next_page_token: _Optional[str] = ...) -> None: ...
+    def __init__(self, restored: _Optional[int] = ..., skipped: _Optional[int] = ..., renamed: _Optional[int] = ..., out_of_order: _Optional[bool] = ..., erased: _Optional[int] = ..., next_page_token: _Optional[str] = ...) -> None: ...

@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import archives_pb2 as reckon_dot_v1_dot_archives__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class ArchivesStub(object):
+class ArchivesStub:
     """An archive contains consecutive events of one stream, which a scavenge with `archive` has moved to an object store.
     Archives stay when their stream is deleted or tombstoned.
 
@@ -75,7 +75,7 @@ class ArchivesStub(object):
                 _registered_method=True)
 
 
-class ArchivesServicer(object):
+class ArchivesServicer:
     """An archive contains consecutive events of one stream, which a scavenge with `archive` has moved to an object store.
     Archives stay when their stream is deleted or tombstoned.
 
@@ -179,7 +179,7 @@ def add_ArchivesServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Archives(object):
+class Archives:
     """An archive contains consecutive events of one stream, which a scavenge with `archive` has moved to an object store.
     Archives stay when their stream is deleted or tombstoned.
 

@@ -94,7 +94,7 @@ class Backup(_message.Message):
     files: int
     uses_archives: bool
     increments: Increments
-    def __init__(self, id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., store_name: _Optional[str] = ..., epoch: _Optional[int] = ..., node_id: _Optional[int] = ..., node_name: _Optional[str] = ..., seal: _Optional[int] = ..., position: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., log_term: _Optional[int] = ..., log_index: _Optional[int] = ..., created_us: _Optional[int] = ..., last_event_us: _Optional[int] = ..., digest: _Optional[str] = ..., bytes: _Optional[int] = ..., files: _Optional[int] = ..., uses_archives: bool = ..., increments: _Optional[_Union[Increments, _Mapping]] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., store_name: _Optional[str] = ..., epoch: _Optional[int] = ..., node_id: _Optional[int] = ..., node_name: _Optional[str] = ..., seal: _Optional[int] = ..., position: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., log_term: _Optional[int] = ..., log_index: _Optional[int] = ..., created_us: _Optional[int] = ..., last_event_us: _Optional[int] = ..., digest: _Optional[str] = ..., bytes: _Optional[int] = ..., files: _Optional[int] = ..., uses_archives: _Optional[bool] = ..., increments: _Optional[_Union[Increments, _Mapping]] = ...) -> None: ...
 
 class Increments(_message.Message):
     __slots__ = ("count", "bytes", "last_id", "position", "last_event_us", "is_broken", "gaps")
@@ -112,7 +112,7 @@ class Increments(_message.Message):
     last_event_us: int
     is_broken: bool
     gaps: _containers.RepeatedCompositeFieldContainer[PointGap]
-    def __init__(self, count: _Optional[int] = ..., bytes: _Optional[int] = ..., last_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., is_broken: bool = ..., gaps: _Optional[_Iterable[_Union[PointGap, _Mapping]]] = ...) -> None: ...
+    def __init__(self, count: _Optional[int] = ..., bytes: _Optional[int] = ..., last_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., is_broken: _Optional[bool] = ..., gaps: _Optional[_Iterable[_Union[PointGap, _Mapping]]] = ...) -> None: ...
 
 class PointGap(_message.Message):
     __slots__ = ("from_position", "to_position", "from_us", "to_us")
@@ -201,7 +201,7 @@ class PruneBackupsRequest(_message.Message):
     keep_within_ms: int
     dry_run: bool
     window_ms: int
-    def __init__(self, url: _Optional[str] = ..., keep_last: _Optional[int] = ..., keep_within_ms: _Optional[int] = ..., dry_run: bool = ..., window_ms: _Optional[int] = ...) -> None: ...
+    def __init__(self, url: _Optional[str] = ..., keep_last: _Optional[int] = ..., keep_within_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., window_ms: _Optional[int] = ...) -> None: ...
 
 class PruneBackupsResponse(_message.Message):
     __slots__ = ("removed", "kept", "removed_files", "removed_bytes")
@@ -225,7 +225,7 @@ class TidyBackupsRequest(_message.Message):
     cluster_id: str
     dry_run: bool
     discard_lost_events: bool
-    def __init__(self, url: _Optional[str] = ..., cluster_id: _Optional[str] = ..., dry_run: bool = ..., discard_lost_events: bool = ...) -> None: ...
+    def __init__(self, url: _Optional[str] = ..., cluster_id: _Optional[str] = ..., dry_run: _Optional[bool] = ..., discard_lost_events: _Optional[bool] = ...) -> None: ...
 
 class TidyBackupsResponse(_message.Message):
     __slots__ = ("cluster_id", "removed", "removed_files", "removed_bytes", "has_versions")
@@ -239,7 +239,7 @@ class TidyBackupsResponse(_message.Message):
     removed_files: int
     removed_bytes: int
     has_versions: bool
-    def __init__(self, cluster_id: _Optional[str] = ..., removed: _Optional[_Iterable[str]] = ..., removed_files: _Optional[int] = ..., removed_bytes: _Optional[int] = ..., has_versions: bool = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., removed: _Optional[_Iterable[str]] = ..., removed_files: _Optional[int] = ..., removed_bytes: _Optional[int] = ..., has_versions: _Optional[bool] = ...) -> None: ...
 
 class TakeOverRequest(_message.Message):
     __slots__ = ("url",)
@@ -269,7 +269,7 @@ class RestoreRequest(_message.Message):
     cluster_id: str
     volume_id: str
     activate: bool
-    def __init__(self, url: _Optional[str] = ..., from_cluster_id: _Optional[str] = ..., position: _Optional[int] = ..., time_us: _Optional[int] = ..., backup_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., volume_id: _Optional[str] = ..., activate: bool = ...) -> None: ...
+    def __init__(self, url: _Optional[str] = ..., from_cluster_id: _Optional[str] = ..., position: _Optional[int] = ..., time_us: _Optional[int] = ..., backup_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., volume_id: _Optional[str] = ..., activate: _Optional[bool] = ...) -> None: ...
 
 class RestoreResponse(_message.Message):
     __slots__ = ("progress", "restored")
@@ -299,7 +299,7 @@ class RestoredStore(_message.Message):
     last_event_us: int
     uses_archives: bool
     notices: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., from_cluster_id: _Optional[str] = ..., backup_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., uses_archives: bool = ..., notices: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., from_cluster_id: _Optional[str] = ..., backup_id: _Optional[str] = ..., position: _Optional[int] = ..., last_event_us: _Optional[int] = ..., uses_archives: _Optional[bool] = ..., notices: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class PlanRestoreRequest(_message.Message):
     __slots__ = ("restore",)
@@ -343,7 +343,7 @@ class PromoteStandbyRequest(_message.Message):
     activate: bool
     approve_loss: str
     is_only_founder: bool
-    def __init__(self, volume_id: _Optional[str] = ..., activate: bool = ..., approve_loss: _Optional[str] = ..., is_only_founder: bool = ...) -> None: ...
+    def __init__(self, volume_id: _Optional[str] = ..., activate: _Optional[bool] = ..., approve_loss: _Optional[str] = ..., is_only_founder: _Optional[bool] = ...) -> None: ...
 
 class PromoteStandbyResponse(_message.Message):
     __slots__ = ("standby", "promoted")
@@ -361,4 +361,4 @@ class PromotedStore(_message.Message):
     store: RestoredStore
     is_lossless: bool
     is_announced: bool
-    def __init__(self, store: _Optional[_Union[RestoredStore, _Mapping]] = ..., is_lossless: bool = ..., is_announced: bool = ...) -> None: ...
+    def __init__(self, store: _Optional[_Union[RestoredStore, _Mapping]] = ..., is_lossless: _Optional[bool] = ..., is_announced: _Optional[bool] = ...) -> None: ...

@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import backup_pb2 as reckon_dot_v1_dot_backup__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class BackupsStub(object):
+class BackupsStub:
     """Backs up a store's sealed state to a repository, which is an object store or a folder, and creates new stores from
     backups. Each node executes its calls itself, one at a time. Prefer a follower, to spare the leader. `url` is the
     location of the repository: `file:///folder`, `s3://bucket/prefix`, `gs://bucket/prefix` or `az://container/prefix`.
@@ -95,7 +95,7 @@ class BackupsStub(object):
                 _registered_method=True)
 
 
-class BackupsServicer(object):
+class BackupsServicer:
     """Backs up a store's sealed state to a repository, which is an object store or a folder, and creates new stores from
     backups. Each node executes its calls itself, one at a time. Prefer a follower, to spare the leader. `url` is the
     location of the repository: `file:///folder`, `s3://bucket/prefix`, `gs://bucket/prefix` or `az://container/prefix`.
@@ -255,7 +255,7 @@ def add_BackupsServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Backups(object):
+class Backups:
     """Backs up a store's sealed state to a repository, which is an object store or a folder, and creates new stores from
     backups. Each node executes its calls itself, one at a time. Prefer a follower, to spare the leader. `url` is the
     location of the repository: `file:///folder`, `s3://bucket/prefix`, `gs://bucket/prefix` or `az://container/prefix`.

@@ -33,7 +33,7 @@ class EffectsRequest(_message.Message):
     page_token: str
     include_system: bool
     consistency: _streams_pb2.Consistency
-    def __init__(self, event_id: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., include_system: bool = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ...) -> None: ...
+    def __init__(self, event_id: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ...) -> None: ...
 
 class EffectsResponse(_message.Message):
     __slots__ = ("events", "next_page_token", "removed", "doubt")
@@ -45,7 +45,7 @@ class EffectsResponse(_message.Message):
     next_page_token: str
     removed: _event_pb2.RemovedEvents
     doubt: bool
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: bool = ...) -> None: ...
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class CauseRequest(_message.Message):
     __slots__ = ("event_id", "include_system", "consistency")
@@ -55,7 +55,7 @@ class CauseRequest(_message.Message):
     event_id: str
     include_system: bool
     consistency: _streams_pb2.Consistency
-    def __init__(self, event_id: _Optional[str] = ..., include_system: bool = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ...) -> None: ...
+    def __init__(self, event_id: _Optional[str] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ...) -> None: ...
 
 class CauseResponse(_message.Message):
     __slots__ = ("event",)
@@ -71,7 +71,7 @@ class ChainRequest(_message.Message):
     event_id: str
     include_system: bool
     consistency: _streams_pb2.Consistency
-    def __init__(self, event_id: _Optional[str] = ..., include_system: bool = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ...) -> None: ...
+    def __init__(self, event_id: _Optional[str] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ...) -> None: ...
 
 class ChainResponse(_message.Message):
     __slots__ = ("events", "external_cause_id", "truncated", "cyclic", "removed", "doubt")
@@ -87,7 +87,7 @@ class ChainResponse(_message.Message):
     cyclic: bool
     removed: _event_pb2.RemovedEvents
     doubt: bool
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., external_cause_id: _Optional[str] = ..., truncated: bool = ..., cyclic: bool = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: bool = ...) -> None: ...
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., external_cause_id: _Optional[str] = ..., truncated: _Optional[bool] = ..., cyclic: _Optional[bool] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class CorrelatedRequest(_message.Message):
     __slots__ = ("correlation_id", "page_size", "page_token", "include_system", "consistency")
@@ -101,7 +101,7 @@ class CorrelatedRequest(_message.Message):
     page_token: str
     include_system: bool
     consistency: _streams_pb2.Consistency
-    def __init__(self, correlation_id: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., include_system: bool = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ...) -> None: ...
+    def __init__(self, correlation_id: _Optional[str] = ..., page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ...) -> None: ...
 
 class CorrelatedResponse(_message.Message):
     __slots__ = ("events", "next_page_token", "removed", "doubt")
@@ -113,7 +113,7 @@ class CorrelatedResponse(_message.Message):
     next_page_token: str
     removed: _event_pb2.RemovedEvents
     doubt: bool
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: bool = ...) -> None: ...
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class GraphRequest(_message.Message):
     __slots__ = ("event_id", "correlation_id", "since_us", "until_us", "nodes_max", "format", "types_only", "include_system", "consistency")
@@ -135,7 +135,7 @@ class GraphRequest(_message.Message):
     types_only: bool
     include_system: bool
     consistency: _streams_pb2.Consistency
-    def __init__(self, event_id: _Optional[str] = ..., correlation_id: _Optional[str] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., nodes_max: _Optional[int] = ..., format: _Optional[_Union[GraphFormat, str]] = ..., types_only: bool = ..., include_system: bool = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ...) -> None: ...
+    def __init__(self, event_id: _Optional[str] = ..., correlation_id: _Optional[str] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., nodes_max: _Optional[int] = ..., format: _Optional[_Union[GraphFormat, str]] = ..., types_only: _Optional[bool] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ...) -> None: ...
 
 class GraphResponse(_message.Message):
     __slots__ = ("graph", "text", "node_count", "edge_count", "truncated", "removed", "doubt")
@@ -153,7 +153,7 @@ class GraphResponse(_message.Message):
     truncated: bool
     removed: _event_pb2.RemovedEvents
     doubt: bool
-    def __init__(self, graph: _Optional[_Union[CausationGraph, _Mapping]] = ..., text: _Optional[str] = ..., node_count: _Optional[int] = ..., edge_count: _Optional[int] = ..., truncated: bool = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: bool = ...) -> None: ...
+    def __init__(self, graph: _Optional[_Union[CausationGraph, _Mapping]] = ..., text: _Optional[str] = ..., node_count: _Optional[int] = ..., edge_count: _Optional[int] = ..., truncated: _Optional[bool] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class CausationGraph(_message.Message):
     __slots__ = ("nodes", "edges", "root_ids", "leaf_ids", "depth", "cycles", "topological_order")

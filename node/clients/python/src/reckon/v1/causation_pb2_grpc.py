@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import causation_pb2 as reckon_dot_v1_dot_causation__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class CausationStub(object):
+class CausationStub:
     """Finds causes and effects of events by the ids in `causation_id` and `correlation_id`. Any node answers every call,
     from indexes.
 
@@ -70,7 +70,7 @@ class CausationStub(object):
                 _registered_method=True)
 
 
-class CausationServicer(object):
+class CausationServicer:
     """Finds causes and effects of events by the ids in `causation_id` and `correlation_id`. Any node answers every call,
     from indexes.
 
@@ -155,7 +155,7 @@ def add_CausationServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Causation(object):
+class Causation:
     """Finds causes and effects of events by the ids in `causation_id` and `correlation_id`. Any node answers every call,
     from indexes.
 

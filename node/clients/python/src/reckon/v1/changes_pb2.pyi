@@ -23,7 +23,7 @@ class FollowChangesRequest(_message.Message):
     upcast: bool
     accept_incomplete: bool
     keep_removed: bool
-    def __init__(self, subscription: _Optional[_Union[_subscriptions_pb2.SubscriptionRef, _Mapping]] = ..., checkpoint: _Optional[str] = ..., upcast: bool = ..., accept_incomplete: bool = ..., keep_removed: bool = ...) -> None: ...
+    def __init__(self, subscription: _Optional[_Union[_subscriptions_pb2.SubscriptionRef, _Mapping]] = ..., checkpoint: _Optional[str] = ..., upcast: _Optional[bool] = ..., accept_incomplete: _Optional[bool] = ..., keep_removed: _Optional[bool] = ...) -> None: ...
 
 class ChangeBatch(_message.Message):
     __slots__ = ("changes", "checkpoint", "next_position", "caught_up", "incomplete", "doubt", "filter_failures")
@@ -41,7 +41,7 @@ class ChangeBatch(_message.Message):
     incomplete: bool
     doubt: bool
     filter_failures: _filter_pb2.FilterFailures
-    def __init__(self, changes: _Optional[_Iterable[_Union[ChangeItem, _Mapping]]] = ..., checkpoint: _Optional[str] = ..., next_position: _Optional[int] = ..., caught_up: bool = ..., incomplete: bool = ..., doubt: bool = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ...) -> None: ...
+    def __init__(self, changes: _Optional[_Iterable[_Union[ChangeItem, _Mapping]]] = ..., checkpoint: _Optional[str] = ..., next_position: _Optional[int] = ..., caught_up: _Optional[bool] = ..., incomplete: _Optional[bool] = ..., doubt: _Optional[bool] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ...) -> None: ...
 
 class ChangeItem(_message.Message):
     __slots__ = ("event", "removal", "erased_key_id")
@@ -65,7 +65,7 @@ class Removal(_message.Message):
     deleted: bool
     position: int
     epoch_us: int
-    def __init__(self, stream_id: _Optional[str] = ..., first_version: _Optional[int] = ..., deleted: bool = ..., position: _Optional[int] = ..., epoch_us: _Optional[int] = ...) -> None: ...
+    def __init__(self, stream_id: _Optional[str] = ..., first_version: _Optional[int] = ..., deleted: _Optional[bool] = ..., position: _Optional[int] = ..., epoch_us: _Optional[int] = ...) -> None: ...
 
 class ListErasedKeysRequest(_message.Message):
     __slots__ = ("subscription", "checkpoint")
@@ -83,7 +83,7 @@ class ListErasedKeysResponse(_message.Message):
     key_ids: _containers.RepeatedScalarFieldContainer[str]
     checkpoint: str
     more: bool
-    def __init__(self, key_ids: _Optional[_Iterable[str]] = ..., checkpoint: _Optional[str] = ..., more: bool = ...) -> None: ...
+    def __init__(self, key_ids: _Optional[_Iterable[str]] = ..., checkpoint: _Optional[str] = ..., more: _Optional[bool] = ...) -> None: ...
 
 class ReportReaderRequest(_message.Message):
     __slots__ = ("subscription", "reader", "checkpoint", "caught_up", "problem", "erasure_checkpoint")
@@ -99,13 +99,13 @@ class ReportReaderRequest(_message.Message):
     caught_up: bool
     problem: _subscriptions_pb2.ReaderProblem
     erasure_checkpoint: str
-    def __init__(self, subscription: _Optional[_Union[_subscriptions_pb2.SubscriptionRef, _Mapping]] = ..., reader: _Optional[str] = ..., checkpoint: _Optional[str] = ..., caught_up: bool = ..., problem: _Optional[_Union[_subscriptions_pb2.ReaderProblem, _Mapping]] = ..., erasure_checkpoint: _Optional[str] = ...) -> None: ...
+    def __init__(self, subscription: _Optional[_Union[_subscriptions_pb2.SubscriptionRef, _Mapping]] = ..., reader: _Optional[str] = ..., checkpoint: _Optional[str] = ..., caught_up: _Optional[bool] = ..., problem: _Optional[_Union[_subscriptions_pb2.ReaderProblem, _Mapping]] = ..., erasure_checkpoint: _Optional[str] = ...) -> None: ...
 
 class ReportReaderResponse(_message.Message):
     __slots__ = ("shared",)
     SHARED_FIELD_NUMBER: _ClassVar[int]
     shared: bool
-    def __init__(self, shared: bool = ...) -> None: ...
+    def __init__(self, shared: _Optional[bool] = ...) -> None: ...
 
 class ReaderCheckpoint(_message.Message):
     __slots__ = ("next_position", "history", "last_change", "newest", "start_from", "started_at", "removals_from", "lacks_removals", "erasures", "last_listing", "copy_id", "selection")
@@ -133,7 +133,7 @@ class ReaderCheckpoint(_message.Message):
     last_listing: HistoryMark
     copy_id: int
     selection: int
-    def __init__(self, next_position: _Optional[int] = ..., history: _Optional[int] = ..., last_change: _Optional[_Union[HistoryMark, _Mapping]] = ..., newest: _Optional[_Union[HistoryMark, _Mapping]] = ..., start_from: _Optional[_Union[_subscription_pb2.StartFrom, _Mapping]] = ..., started_at: _Optional[int] = ..., removals_from: _Optional[int] = ..., lacks_removals: bool = ..., erasures: _Optional[_Union[ErasureCursor, _Mapping]] = ..., last_listing: _Optional[_Union[HistoryMark, _Mapping]] = ..., copy_id: _Optional[int] = ..., selection: _Optional[int] = ...) -> None: ...
+    def __init__(self, next_position: _Optional[int] = ..., history: _Optional[int] = ..., last_change: _Optional[_Union[HistoryMark, _Mapping]] = ..., newest: _Optional[_Union[HistoryMark, _Mapping]] = ..., start_from: _Optional[_Union[_subscription_pb2.StartFrom, _Mapping]] = ..., started_at: _Optional[int] = ..., removals_from: _Optional[int] = ..., lacks_removals: _Optional[bool] = ..., erasures: _Optional[_Union[ErasureCursor, _Mapping]] = ..., last_listing: _Optional[_Union[HistoryMark, _Mapping]] = ..., copy_id: _Optional[int] = ..., selection: _Optional[int] = ...) -> None: ...
 
 class HistoryMark(_message.Message):
     __slots__ = ("position", "epoch_us", "id_hash")

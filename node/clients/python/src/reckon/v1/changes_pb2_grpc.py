@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import changes_pb2 as reckon_dot_v1_dot_changes__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class ChangesStub(object):
+class ChangesStub:
     """Keeps a copy of the events of a subscription equal to the store, such as a read model. The reader saves its checkpoint
     together with its copy. Each copy needs its own subscription. All calls need feature level 8.
     """
@@ -53,7 +53,7 @@ class ChangesStub(object):
                 _registered_method=True)
 
 
-class ChangesServicer(object):
+class ChangesServicer:
     """Keeps a copy of the events of a subscription equal to the store, such as a read model. The reader saves its checkpoint
     together with its copy. Each copy needs its own subscription. All calls need feature level 8.
     """
@@ -109,7 +109,7 @@ def add_ChangesServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Changes(object):
+class Changes:
     """Keeps a copy of the events of a subscription equal to the store, such as a read model. The reader saves its checkpoint
     together with its copy. Each copy needs its own subscription. All calls need feature level 8.
     """

@@ -61,7 +61,7 @@ class InitialiseRequest(_message.Message):
     peer_address: str
     client_address: str
     activate: bool
-    def __init__(self, cluster_id: _Optional[str] = ..., volume_id: _Optional[str] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., activate: bool = ...) -> None: ...
+    def __init__(self, cluster_id: _Optional[str] = ..., volume_id: _Optional[str] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., activate: _Optional[bool] = ...) -> None: ...
 
 class InitialiseResponse(_message.Message):
     __slots__ = ("node_id", "cluster_id")
@@ -218,7 +218,7 @@ class StatusResponse(_message.Message):
     backups: BackupAttempts
     folder_state: FolderState
     successor: str
-    def __init__(self, volume_id: _Optional[str] = ..., node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., pod_uid: _Optional[str] = ..., pod_name: _Optional[str] = ..., version: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., activated: bool = ..., ready: bool = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., client_address: _Optional[str] = ..., peer_address: _Optional[str] = ..., bytes: _Optional[_Mapping[str, int]] = ..., start_time_us: _Optional[int] = ..., seal: _Optional[int] = ..., sealed_position: _Optional[int] = ..., digest: _Optional[str] = ..., fenced_files: _Optional[_Iterable[str]] = ..., seals: _Optional[_Iterable[_Union[Seal, _Mapping]]] = ..., format_version: _Optional[int] = ..., last_log_term: _Optional[int] = ..., next_position: _Optional[int] = ..., last_us: _Optional[int] = ..., fence: _Optional[_Union[FenceStatus, _Mapping]] = ..., recovery: _Optional[_Union[RecoveryStatus, _Mapping]] = ..., held_index: _Optional[int] = ..., feature_level: _Optional[int] = ..., feature_level_max: _Optional[int] = ..., append_room: _Optional[_Union[AppendRoom, _Mapping]] = ..., security: _Optional[_Union[SecurityStatus, _Mapping]] = ..., stall: _Optional[_Union[Stall, _Mapping]] = ..., continuous_backup: _Optional[_Union[ContinuousBackupStatus, _Mapping]] = ..., standby: _Optional[_Union[StandbyStatus, _Mapping]] = ..., replaced: bool = ..., origin: _Optional[_Union[OriginStatus, _Mapping]] = ..., backups: _Optional[_Union[BackupAttempts, _Mapping]] = ..., folder_state: _Optional[_Union[FolderState, str]] = ..., successor: _Optional[str] = ...) -> None: ...
+    def __init__(self, volume_id: _Optional[str] = ..., node_id: _Optional[int] = ..., cluster_id: _Optional[str] = ..., epoch: _Optional[int] = ..., pod_uid: _Optional[str] = ..., pod_name: _Optional[str] = ..., version: _Optional[str] = ..., role: _Optional[_Union[Role, str]] = ..., term: _Optional[int] = ..., leader_id: _Optional[int] = ..., last_log_index: _Optional[int] = ..., committed_index: _Optional[int] = ..., applied_index: _Optional[int] = ..., events: _Optional[int] = ..., streams: _Optional[int] = ..., activated: _Optional[bool] = ..., ready: _Optional[bool] = ..., membership: _Optional[_Union[Membership, _Mapping]] = ..., client_address: _Optional[str] = ..., peer_address: _Optional[str] = ..., bytes: _Optional[_Mapping[str, int]] = ..., start_time_us: _Optional[int] = ..., seal: _Optional[int] = ..., sealed_position: _Optional[int] = ..., digest: _Optional[str] = ..., fenced_files: _Optional[_Iterable[str]] = ..., seals: _Optional[_Iterable[_Union[Seal, _Mapping]]] = ..., format_version: _Optional[int] = ..., last_log_term: _Optional[int] = ..., next_position: _Optional[int] = ..., last_us: _Optional[int] = ..., fence: _Optional[_Union[FenceStatus, _Mapping]] = ..., recovery: _Optional[_Union[RecoveryStatus, _Mapping]] = ..., held_index: _Optional[int] = ..., feature_level: _Optional[int] = ..., feature_level_max: _Optional[int] = ..., append_room: _Optional[_Union[AppendRoom, _Mapping]] = ..., security: _Optional[_Union[SecurityStatus, _Mapping]] = ..., stall: _Optional[_Union[Stall, _Mapping]] = ..., continuous_backup: _Optional[_Union[ContinuousBackupStatus, _Mapping]] = ..., standby: _Optional[_Union[StandbyStatus, _Mapping]] = ..., replaced: _Optional[bool] = ..., origin: _Optional[_Union[OriginStatus, _Mapping]] = ..., backups: _Optional[_Union[BackupAttempts, _Mapping]] = ..., folder_state: _Optional[_Union[FolderState, str]] = ..., successor: _Optional[str] = ...) -> None: ...
 
 class BackupAttempts(_message.Message):
     __slots__ = ("succeeded_us", "failed_us", "error")
@@ -280,7 +280,7 @@ class PromotionStatus(_message.Message):
     is_announced: bool
     loss_nonce: str
     approved_nonce: str
-    def __init__(self, is_announced: bool = ..., loss_nonce: _Optional[str] = ..., approved_nonce: _Optional[str] = ...) -> None: ...
+    def __init__(self, is_announced: _Optional[bool] = ..., loss_nonce: _Optional[str] = ..., approved_nonce: _Optional[str] = ...) -> None: ...
 
 class ContinuousBackupStatus(_message.Message):
     __slots__ = ("interval_ms", "lag_ms", "seal", "position", "oldest_us", "newest_us", "makes_backup", "error")
@@ -300,7 +300,7 @@ class ContinuousBackupStatus(_message.Message):
     newest_us: int
     makes_backup: bool
     error: str
-    def __init__(self, interval_ms: _Optional[int] = ..., lag_ms: _Optional[int] = ..., seal: _Optional[int] = ..., position: _Optional[int] = ..., oldest_us: _Optional[int] = ..., newest_us: _Optional[int] = ..., makes_backup: bool = ..., error: _Optional[str] = ...) -> None: ...
+    def __init__(self, interval_ms: _Optional[int] = ..., lag_ms: _Optional[int] = ..., seal: _Optional[int] = ..., position: _Optional[int] = ..., oldest_us: _Optional[int] = ..., newest_us: _Optional[int] = ..., makes_backup: _Optional[bool] = ..., error: _Optional[str] = ...) -> None: ...
 
 class Stall(_message.Message):
     __slots__ = ("cause", "message")
@@ -314,7 +314,7 @@ class ReportMajorityRequest(_message.Message):
     __slots__ = ("serves",)
     SERVES_FIELD_NUMBER: _ClassVar[int]
     serves: bool
-    def __init__(self, serves: bool = ...) -> None: ...
+    def __init__(self, serves: _Optional[bool] = ...) -> None: ...
 
 class ReportMajorityResponse(_message.Message):
     __slots__ = ()
@@ -358,7 +358,7 @@ class FenceStatus(_message.Message):
     last_group_index: int
     last_group_digest: bytes
     older_copy: bool
-    def __init__(self, nonce: _Optional[str] = ..., reason: _Optional[str] = ..., at_us: _Optional[int] = ..., last_group_term: _Optional[int] = ..., last_group_index: _Optional[int] = ..., last_group_digest: _Optional[bytes] = ..., older_copy: bool = ...) -> None: ...
+    def __init__(self, nonce: _Optional[str] = ..., reason: _Optional[str] = ..., at_us: _Optional[int] = ..., last_group_term: _Optional[int] = ..., last_group_index: _Optional[int] = ..., last_group_digest: _Optional[bytes] = ..., older_copy: _Optional[bool] = ...) -> None: ...
 
 class RecoveryStatus(_message.Message):
     __slots__ = ("nonce", "from_epoch", "last_log_term", "last_log_index", "next_position", "at_us")
@@ -412,7 +412,7 @@ class Membership(_message.Message):
     log_index: int
     members: _containers.RepeatedCompositeFieldContainer[Member]
     joint: bool
-    def __init__(self, log_term: _Optional[int] = ..., log_index: _Optional[int] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., joint: bool = ...) -> None: ...
+    def __init__(self, log_term: _Optional[int] = ..., log_index: _Optional[int] = ..., members: _Optional[_Iterable[_Union[Member, _Mapping]]] = ..., joint: _Optional[bool] = ...) -> None: ...
 
 class Member(_message.Message):
     __slots__ = ("node_id", "voter", "leader", "peer_address", "client_address", "name", "volume_id", "matched_index", "lag_bytes", "last_ack_age_ms", "read_replica")
@@ -438,7 +438,7 @@ class Member(_message.Message):
     lag_bytes: int
     last_ack_age_ms: int
     read_replica: bool
-    def __init__(self, node_id: _Optional[int] = ..., voter: bool = ..., leader: bool = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., name: _Optional[str] = ..., volume_id: _Optional[str] = ..., matched_index: _Optional[int] = ..., lag_bytes: _Optional[int] = ..., last_ack_age_ms: _Optional[int] = ..., read_replica: bool = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., voter: _Optional[bool] = ..., leader: _Optional[bool] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., name: _Optional[str] = ..., volume_id: _Optional[str] = ..., matched_index: _Optional[int] = ..., lag_bytes: _Optional[int] = ..., last_ack_age_ms: _Optional[int] = ..., read_replica: _Optional[bool] = ...) -> None: ...
 
 class MembersResponse(_message.Message):
     __slots__ = ("membership", "leader_id", "term", "cluster_id")
@@ -478,7 +478,7 @@ class AddLearnerRequest(_message.Message):
     volume_id: str
     epoch: int
     read_replica: bool
-    def __init__(self, node_id: _Optional[int] = ..., seen: _Optional[_Union[MembershipToken, _Mapping]] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., name: _Optional[str] = ..., volume_id: _Optional[str] = ..., epoch: _Optional[int] = ..., read_replica: bool = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., seen: _Optional[_Union[MembershipToken, _Mapping]] = ..., peer_address: _Optional[str] = ..., client_address: _Optional[str] = ..., name: _Optional[str] = ..., volume_id: _Optional[str] = ..., epoch: _Optional[int] = ..., read_replica: _Optional[bool] = ...) -> None: ...
 
 class PromoteRequest(_message.Message):
     __slots__ = ("node_id", "seen")
@@ -544,7 +544,7 @@ class CheckpointRequest(_message.Message):
     __slots__ = ("wait",)
     WAIT_FIELD_NUMBER: _ClassVar[int]
     wait: bool
-    def __init__(self, wait: bool = ...) -> None: ...
+    def __init__(self, wait: _Optional[bool] = ...) -> None: ...
 
 class CheckpointResponse(_message.Message):
     __slots__ = ("seal", "sealed_position")
@@ -564,7 +564,7 @@ class FenceRequest(_message.Message):
     nonce: str
     reason: str
     older_copy: bool
-    def __init__(self, volume_id: _Optional[str] = ..., nonce: _Optional[str] = ..., reason: _Optional[str] = ..., older_copy: bool = ...) -> None: ...
+    def __init__(self, volume_id: _Optional[str] = ..., nonce: _Optional[str] = ..., reason: _Optional[str] = ..., older_copy: _Optional[bool] = ...) -> None: ...
 
 class FenceResponse(_message.Message):
     __slots__ = ()
@@ -668,7 +668,7 @@ class HoldsResponse(_message.Message):
     __slots__ = ("holds",)
     HOLDS_FIELD_NUMBER: _ClassVar[int]
     holds: bool
-    def __init__(self, holds: bool = ...) -> None: ...
+    def __init__(self, holds: _Optional[bool] = ...) -> None: ...
 
 class HoldingsRequest(_message.Message):
     __slots__ = ()

@@ -6,7 +6,7 @@ import warnings
 from reckon.v1 import cluster_pb2 as reckon_dot_v1_dot_cluster__pb2
 from reckon.v1 import memory_pb2 as reckon_dot_v1_dot_memory__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -26,7 +26,7 @@ if _version_not_supported:
     )
 
 
-class ClusterStub(object):
+class ClusterStub:
     """Forms a store, changes its membership, and describes its state. Any node accepts every call. A call that only the
     leader can execute is forwarded to it, unless its comment says that it is never forwarded.
     """
@@ -164,7 +164,7 @@ class ClusterStub(object):
                 _registered_method=True)
 
 
-class ClusterServicer(object):
+class ClusterServicer:
     """Forms a store, changes its membership, and describes its state. Any node accepts every call. A call that only the
     leader can execute is forwarded to it, unless its comment says that it is never forwarded.
     """
@@ -506,7 +506,7 @@ def add_ClusterServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Cluster(object):
+class Cluster:
     """Forms a store, changes its membership, and describes its state. Any node accepts every call. A call that only the
     leader can execute is forwarded to it, unless its comment says that it is never forwarded.
     """

@@ -78,7 +78,7 @@ class Event(_message.Message):
     upcast_error: str
     traceparent: str
     key_id: str
-    def __init__(self, event_id: _Optional[str] = ..., stream_id: _Optional[str] = ..., version: _Optional[int] = ..., position: _Optional[int] = ..., event_type: _Optional[str] = ..., data: _Optional[bytes] = ..., data_content_type: _Optional[str] = ..., metadata: _Optional[bytes] = ..., metadata_content_type: _Optional[str] = ..., tags: _Optional[_Iterable[str]] = ..., causation_id: _Optional[str] = ..., correlation_id: _Optional[str] = ..., actor_id: _Optional[str] = ..., schema_version: _Optional[int] = ..., occurred_at_us: _Optional[int] = ..., epoch_us: _Optional[int] = ..., erased: bool = ..., encryption_key: _Optional[str] = ..., upcast_error: _Optional[str] = ..., traceparent: _Optional[str] = ..., key_id: _Optional[str] = ...) -> None: ...
+    def __init__(self, event_id: _Optional[str] = ..., stream_id: _Optional[str] = ..., version: _Optional[int] = ..., position: _Optional[int] = ..., event_type: _Optional[str] = ..., data: _Optional[bytes] = ..., data_content_type: _Optional[str] = ..., metadata: _Optional[bytes] = ..., metadata_content_type: _Optional[str] = ..., tags: _Optional[_Iterable[str]] = ..., causation_id: _Optional[str] = ..., correlation_id: _Optional[str] = ..., actor_id: _Optional[str] = ..., schema_version: _Optional[int] = ..., occurred_at_us: _Optional[int] = ..., epoch_us: _Optional[int] = ..., erased: _Optional[bool] = ..., encryption_key: _Optional[str] = ..., upcast_error: _Optional[str] = ..., traceparent: _Optional[str] = ..., key_id: _Optional[str] = ...) -> None: ...
 
 class RemovedEvents(_message.Message):
     __slots__ = ("first_version", "deleted", "archived", "position")
@@ -90,4 +90,4 @@ class RemovedEvents(_message.Message):
     deleted: bool
     archived: bool
     position: int
-    def __init__(self, first_version: _Optional[int] = ..., deleted: bool = ..., archived: bool = ..., position: _Optional[int] = ...) -> None: ...
+    def __init__(self, first_version: _Optional[int] = ..., deleted: _Optional[bool] = ..., archived: _Optional[bool] = ..., position: _Optional[int] = ...) -> None: ...

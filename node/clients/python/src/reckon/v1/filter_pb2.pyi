@@ -48,7 +48,7 @@ class FilterTerm(_message.Message):
     stream_regex: str
     expression: str
     partition: Partition
-    def __init__(self, negate: bool = ..., types: _Optional[_Union[EventTypes, _Mapping]] = ..., tags: _Optional[_Union[Tags, _Mapping]] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., stream_pattern: _Optional[str] = ..., stream_prefix: _Optional[str] = ..., stream_suffix: _Optional[str] = ..., stream_regex: _Optional[str] = ..., expression: _Optional[str] = ..., partition: _Optional[_Union[Partition, _Mapping]] = ...) -> None: ...
+    def __init__(self, negate: _Optional[bool] = ..., types: _Optional[_Union[EventTypes, _Mapping]] = ..., tags: _Optional[_Union[Tags, _Mapping]] = ..., query: _Optional[_Union[Query, _Mapping]] = ..., stream_pattern: _Optional[str] = ..., stream_prefix: _Optional[str] = ..., stream_suffix: _Optional[str] = ..., stream_regex: _Optional[str] = ..., expression: _Optional[str] = ..., partition: _Optional[_Union[Partition, _Mapping]] = ...) -> None: ...
 
 class EventTypes(_message.Message):
     __slots__ = ("types",)
@@ -62,7 +62,7 @@ class Tags(_message.Message):
     ALL_FIELD_NUMBER: _ClassVar[int]
     tags: _containers.RepeatedScalarFieldContainer[str]
     all: bool
-    def __init__(self, tags: _Optional[_Iterable[str]] = ..., all: bool = ...) -> None: ...
+    def __init__(self, tags: _Optional[_Iterable[str]] = ..., all: _Optional[bool] = ...) -> None: ...
 
 class Partition(_message.Message):
     __slots__ = ("index", "count")

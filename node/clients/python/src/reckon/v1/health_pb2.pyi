@@ -100,7 +100,7 @@ class MemberHealth(_message.Message):
     latency_us: int
     error: str
     client_address: str
-    def __init__(self, node_id: _Optional[int] = ..., name: _Optional[str] = ..., peer_address: _Optional[str] = ..., voter: bool = ..., state: _Optional[_Union[HealthState, str]] = ..., since_us: _Optional[int] = ..., failures: _Optional[int] = ..., probed_at_us: _Optional[int] = ..., latency_us: _Optional[int] = ..., error: _Optional[str] = ..., client_address: _Optional[str] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., name: _Optional[str] = ..., peer_address: _Optional[str] = ..., voter: _Optional[bool] = ..., state: _Optional[_Union[HealthState, str]] = ..., since_us: _Optional[int] = ..., failures: _Optional[int] = ..., probed_at_us: _Optional[int] = ..., latency_us: _Optional[int] = ..., error: _Optional[str] = ..., client_address: _Optional[str] = ...) -> None: ...
 
 class HealthNotice(_message.Message):
     __slots__ = ("number", "node_id", "name", "from_state", "to", "at_us", "error", "client_address")
@@ -152,13 +152,13 @@ class ProbeResult(_message.Message):
     latency_us: int
     error: str
     state: HealthState
-    def __init__(self, node_id: _Optional[int] = ..., name: _Optional[str] = ..., type: _Optional[_Union[ProbeType, str]] = ..., answered: bool = ..., latency_us: _Optional[int] = ..., error: _Optional[str] = ..., state: _Optional[_Union[HealthState, str]] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., name: _Optional[str] = ..., type: _Optional[_Union[ProbeType, str]] = ..., answered: _Optional[bool] = ..., latency_us: _Optional[int] = ..., error: _Optional[str] = ..., state: _Optional[_Union[HealthState, str]] = ...) -> None: ...
 
 class WatchHealthRequest(_message.Message):
     __slots__ = ("client",)
     CLIENT_FIELD_NUMBER: _ClassVar[int]
     client: bool
-    def __init__(self, client: bool = ...) -> None: ...
+    def __init__(self, client: _Optional[bool] = ...) -> None: ...
 
 class WatchHealthResponse(_message.Message):
     __slots__ = ("current", "notice", "memory")
@@ -402,7 +402,7 @@ class Divergence(_message.Message):
     digest: str
     compared_with: _containers.RepeatedScalarFieldContainer[int]
     minority: bool
-    def __init__(self, node_id: _Optional[int] = ..., seal: _Optional[int] = ..., from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., digest: _Optional[str] = ..., compared_with: _Optional[_Iterable[int]] = ..., minority: bool = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., seal: _Optional[int] = ..., from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., digest: _Optional[str] = ..., compared_with: _Optional[_Iterable[int]] = ..., minority: _Optional[bool] = ...) -> None: ...
 
 class QuorumMargin(_message.Message):
     __slots__ = ("total", "available", "required", "margin", "can_lose")

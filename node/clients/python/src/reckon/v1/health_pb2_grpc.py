@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import health_pb2 as reckon_dot_v1_dot_health__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class HealthStub(object):
+class HealthStub:
     """Reports the health of a store's members and the consistency between them, as the called node observes them. Only
     `Overview` is forwarded. If two nodes report different results, the network between some members is probably
     interrupted. A node that does not belong to a store yet refuses all calls with FAILED_PRECONDITION and the reason
@@ -80,7 +80,7 @@ class HealthStub(object):
                 _registered_method=True)
 
 
-class HealthServicer(object):
+class HealthServicer:
     """Reports the health of a store's members and the consistency between them, as the called node observes them. Only
     `Overview` is forwarded. If two nodes report different results, the network between some members is probably
     interrupted. A node that does not belong to a store yet refuses all calls with FAILED_PRECONDITION and the reason
@@ -203,7 +203,7 @@ def add_HealthServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Health(object):
+class Health:
     """Reports the health of a store's members and the consistency between them, as the called node observes them. Only
     `Overview` is forwarded. If two nodes report different results, the network between some members is probably
     interrupted. A node that does not belong to a store yet refuses all calls with FAILED_PRECONDITION and the reason

@@ -45,7 +45,7 @@ class EncryptionKey(_message.Message):
     created_at_us: int
     erased_at_us: int
     master_key_id: str
-    def __init__(self, name: _Optional[str] = ..., erased: bool = ..., created_at_us: _Optional[int] = ..., erased_at_us: _Optional[int] = ..., master_key_id: _Optional[str] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., erased: _Optional[bool] = ..., created_at_us: _Optional[int] = ..., erased_at_us: _Optional[int] = ..., master_key_id: _Optional[str] = ...) -> None: ...
 
 class EncryptRequest(_message.Message):
     __slots__ = ("rule",)
@@ -63,7 +63,7 @@ class EncryptResponse(_message.Message):
     plain_events: bool
     complete: bool
     replaces_key: bool
-    def __init__(self, changed: bool = ..., plain_events: bool = ..., complete: bool = ..., replaces_key: bool = ...) -> None: ...
+    def __init__(self, changed: _Optional[bool] = ..., plain_events: _Optional[bool] = ..., complete: _Optional[bool] = ..., replaces_key: _Optional[bool] = ...) -> None: ...
 
 class ExamineEncryptionRuleRequest(_message.Message):
     __slots__ = ("rule",)
@@ -87,7 +87,7 @@ class UncoveredData(_message.Message):
     place: DataPlace
     stream_id: str
     unexamined: bool
-    def __init__(self, place: _Optional[_Union[DataPlace, str]] = ..., stream_id: _Optional[str] = ..., unexamined: bool = ...) -> None: ...
+    def __init__(self, place: _Optional[_Union[DataPlace, str]] = ..., stream_id: _Optional[str] = ..., unexamined: _Optional[bool] = ...) -> None: ...
 
 class RemoveEncryptionRuleRequest(_message.Message):
     __slots__ = ("rule",)
@@ -99,7 +99,7 @@ class RemoveEncryptionRuleResponse(_message.Message):
     __slots__ = ("changed",)
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     changed: bool
-    def __init__(self, changed: bool = ...) -> None: ...
+    def __init__(self, changed: _Optional[bool] = ...) -> None: ...
 
 class ListEncryptionRulesRequest(_message.Message):
     __slots__ = ("page_token",)
@@ -155,7 +155,7 @@ class RenewKeyResponse(_message.Message):
     __slots__ = ("changed",)
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     changed: bool
-    def __init__(self, changed: bool = ...) -> None: ...
+    def __init__(self, changed: _Optional[bool] = ...) -> None: ...
 
 class KeyStatusRequest(_message.Message):
     __slots__ = ()
@@ -191,7 +191,7 @@ class MasterKeyStatus(_message.Message):
     keys: int
     missing_on: _containers.RepeatedScalarFieldContainer[str]
     needed_by: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, id: _Optional[str] = ..., file: _Optional[str] = ..., current: bool = ..., keys: _Optional[int] = ..., missing_on: _Optional[_Iterable[str]] = ..., needed_by: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, id: _Optional[str] = ..., file: _Optional[str] = ..., current: _Optional[bool] = ..., keys: _Optional[int] = ..., missing_on: _Optional[_Iterable[str]] = ..., needed_by: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class KeyLocation(_message.Message):
     __slots__ = ("url", "problem", "versioned")
@@ -201,7 +201,7 @@ class KeyLocation(_message.Message):
     url: str
     problem: str
     versioned: bool
-    def __init__(self, url: _Optional[str] = ..., problem: _Optional[str] = ..., versioned: bool = ...) -> None: ...
+    def __init__(self, url: _Optional[str] = ..., problem: _Optional[str] = ..., versioned: _Optional[bool] = ...) -> None: ...
 
 class ForgetLocationRequest(_message.Message):
     __slots__ = ("url",)
@@ -213,7 +213,7 @@ class ForgetLocationResponse(_message.Message):
     __slots__ = ("changed",)
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     changed: bool
-    def __init__(self, changed: bool = ...) -> None: ...
+    def __init__(self, changed: _Optional[bool] = ...) -> None: ...
 
 class EraseRequest(_message.Message):
     __slots__ = ("key", "stream_id")
@@ -241,4 +241,4 @@ class EraseResponse(_message.Message):
     uncovered: _containers.RepeatedCompositeFieldContainer[UncoveredData]
     examined: bool
     versioned_locations: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, key: _Optional[_Union[EncryptionKey, _Mapping]] = ..., changed: bool = ..., readable_events: bool = ..., backup_locations: _Optional[int] = ..., restored: bool = ..., uncovered: _Optional[_Iterable[_Union[UncoveredData, _Mapping]]] = ..., examined: bool = ..., versioned_locations: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, key: _Optional[_Union[EncryptionKey, _Mapping]] = ..., changed: _Optional[bool] = ..., readable_events: _Optional[bool] = ..., backup_locations: _Optional[int] = ..., restored: _Optional[bool] = ..., uncovered: _Optional[_Iterable[_Union[UncoveredData, _Mapping]]] = ..., examined: _Optional[bool] = ..., versioned_locations: _Optional[_Iterable[str]] = ...) -> None: ...

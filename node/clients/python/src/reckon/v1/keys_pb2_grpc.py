@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import keys_pb2 as reckon_dot_v1_dot_keys__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class KeysStub(object):
+class KeysStub:
     """Manages the keys that encrypt the data of events and snapshots. `Streams.Erase` erases a key, which makes this data
     unreadable. No call returns the bytes of a key.
 
@@ -86,7 +86,7 @@ class KeysStub(object):
                 _registered_method=True)
 
 
-class KeysServicer(object):
+class KeysServicer:
     """Manages the keys that encrypt the data of events and snapshots. `Streams.Erase` erases a key, which makes this data
     unreadable. No call returns the bytes of a key.
 
@@ -214,7 +214,7 @@ def add_KeysServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Keys(object):
+class Keys:
     """Manages the keys that encrypt the data of events and snapshots. `Streams.Erase` erases a key, which makes this data
     unreadable. No call returns the bytes of a key.
 

@@ -40,7 +40,7 @@ class LinkDefinition(_message.Message):
     backfill: bool
     age_ms_max: int
     events_max: int
-    def __init__(self, name: _Optional[str] = ..., stream_id: _Optional[str] = ..., pattern: _Optional[str] = ..., all: bool = ..., filter: _Optional[str] = ..., transform: _Optional[str] = ..., backfill: bool = ..., age_ms_max: _Optional[int] = ..., events_max: _Optional[int] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., stream_id: _Optional[str] = ..., pattern: _Optional[str] = ..., all: _Optional[bool] = ..., filter: _Optional[str] = ..., transform: _Optional[str] = ..., backfill: _Optional[bool] = ..., age_ms_max: _Optional[int] = ..., events_max: _Optional[int] = ...) -> None: ...
 
 class Link(_message.Message):
     __slots__ = ("definition", "status", "link_stream", "created_at_us", "next_position", "processed", "skipped", "failed", "last_event_position", "last_event_epoch_us", "last_error")
@@ -74,7 +74,7 @@ class CreateLinkRequest(_message.Message):
     START_FIELD_NUMBER: _ClassVar[int]
     definition: LinkDefinition
     start: bool
-    def __init__(self, definition: _Optional[_Union[LinkDefinition, _Mapping]] = ..., start: bool = ...) -> None: ...
+    def __init__(self, definition: _Optional[_Union[LinkDefinition, _Mapping]] = ..., start: _Optional[bool] = ...) -> None: ...
 
 class CreateLinkResponse(_message.Message):
     __slots__ = ("link", "created", "removed", "earlier_events", "doubt")
@@ -88,7 +88,7 @@ class CreateLinkResponse(_message.Message):
     removed: _event_pb2.RemovedEvents
     earlier_events: int
     doubt: bool
-    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., created: bool = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., earlier_events: _Optional[int] = ..., doubt: bool = ...) -> None: ...
+    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., created: _Optional[bool] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., earlier_events: _Optional[int] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class GetLinkRequest(_message.Message):
     __slots__ = ("name",)
@@ -126,7 +126,7 @@ class StartLinkResponse(_message.Message):
     link: Link
     removed: _event_pb2.RemovedEvents
     doubt: bool
-    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: bool = ...) -> None: ...
+    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class StopLinkRequest(_message.Message):
     __slots__ = ("name",)
@@ -146,13 +146,13 @@ class DeleteLinkRequest(_message.Message):
     DELETE_STREAM_FIELD_NUMBER: _ClassVar[int]
     name: str
     delete_stream: bool
-    def __init__(self, name: _Optional[str] = ..., delete_stream: bool = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., delete_stream: _Optional[bool] = ...) -> None: ...
 
 class DeleteLinkResponse(_message.Message):
     __slots__ = ("stream_deleted",)
     STREAM_DELETED_FIELD_NUMBER: _ClassVar[int]
     stream_deleted: bool
-    def __init__(self, stream_deleted: bool = ...) -> None: ...
+    def __init__(self, stream_deleted: _Optional[bool] = ...) -> None: ...
 
 class LinkInfoRequest(_message.Message):
     __slots__ = ("name",)
@@ -174,4 +174,4 @@ class LinkInfoResponse(_message.Message):
     link_stream_version: int
     removed: _event_pb2.RemovedEvents
     doubt: bool
-    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., lag_events: _Optional[int] = ..., lag_estimated: bool = ..., link_stream_version: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: bool = ...) -> None: ...
+    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., lag_events: _Optional[int] = ..., lag_estimated: _Optional[bool] = ..., link_stream_version: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...

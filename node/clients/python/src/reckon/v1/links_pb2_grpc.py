@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import links_pb2 as reckon_dot_v1_dot_links__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class LinksStub(object):
+class LinksStub:
     """A link derives the stream `$link:<name>` from the events of other streams, with a filter and a transform. It processes
     each source event exactly once and in order, also across crashes and leader changes.
 
@@ -75,7 +75,7 @@ class LinksStub(object):
                 _registered_method=True)
 
 
-class LinksServicer(object):
+class LinksServicer:
     """A link derives the stream `$link:<name>` from the events of other streams, with a filter and a transform. It processes
     each source event exactly once and in order, also across crashes and leader changes.
 
@@ -180,7 +180,7 @@ def add_LinksServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Links(object):
+class Links:
     """A link derives the stream `$link:<name>` from the events of other streams, with a filter and a transform. It processes
     each source event exactly once and in order, also across crashes and leader changes.
 

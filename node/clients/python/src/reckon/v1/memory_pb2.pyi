@@ -67,7 +67,7 @@ class MemoryStats(_message.Message):
     refuses_appends: bool
     checked_at_us: int
     error: str
-    def __init__(self, level: _Optional[_Union[MemoryLevel, str]] = ..., since_us: _Optional[int] = ..., used_bytes: _Optional[int] = ..., total_bytes: _Optional[int] = ..., parts: _Optional[_Mapping[str, int]] = ..., elevated_percent: _Optional[int] = ..., critical_percent: _Optional[int] = ..., refuses_appends: bool = ..., checked_at_us: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
+    def __init__(self, level: _Optional[_Union[MemoryLevel, str]] = ..., since_us: _Optional[int] = ..., used_bytes: _Optional[int] = ..., total_bytes: _Optional[int] = ..., parts: _Optional[_Mapping[str, int]] = ..., elevated_percent: _Optional[int] = ..., critical_percent: _Optional[int] = ..., refuses_appends: _Optional[bool] = ..., checked_at_us: _Optional[int] = ..., error: _Optional[str] = ...) -> None: ...
 
 class MemoryNotice(_message.Message):
     __slots__ = ("node_id", "name", "level", "level_before", "used_bytes", "total_bytes", "at_us")

@@ -36,7 +36,7 @@ class MultiplexResponse(_message.Message):
     leader: str
     declined_from: int
     traced: bool
-    def __init__(self, answers: _Optional[_Iterable[_Union[MultiplexedAnswer, _Mapping]]] = ..., leader: _Optional[str] = ..., declined_from: _Optional[int] = ..., traced: bool = ...) -> None: ...
+    def __init__(self, answers: _Optional[_Iterable[_Union[MultiplexedAnswer, _Mapping]]] = ..., leader: _Optional[str] = ..., declined_from: _Optional[int] = ..., traced: _Optional[bool] = ...) -> None: ...
 
 class MultiplexedAnswer(_message.Message):
     __slots__ = ("number", "result", "failed")

@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import multiplexer_pb2 as reckon_dot_v1_dot_multiplexer__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class MultiplexerStub(object):
+class MultiplexerStub:
     """Carries many short requests over one call, because a call costs more than a short read or an append. The packages
     and the Rust client use it by themselves. Nodes before version 0.2.5 do not have it.
     """
@@ -43,7 +43,7 @@ class MultiplexerStub(object):
                 _registered_method=True)
 
 
-class MultiplexerServicer(object):
+class MultiplexerServicer:
     """Carries many short requests over one call, because a call costs more than a short read or an append. The packages
     and the Rust client use it by themselves. Nodes before version 0.2.5 do not have it.
     """
@@ -73,7 +73,7 @@ def add_MultiplexerServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Multiplexer(object):
+class Multiplexer:
     """Carries many short requests over one call, because a call costs more than a short read or an append. The packages
     and the Rust client use it by themselves. Nodes before version 0.2.5 do not have it.
     """

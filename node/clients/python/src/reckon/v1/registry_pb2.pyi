@@ -22,7 +22,7 @@ class Store(_message.Message):
     members: _containers.RepeatedCompositeFieldContainer[StoreMember]
     created_us: int
     configuration: str
-    def __init__(self, name: _Optional[str] = ..., cluster_id: _Optional[str] = ..., version: _Optional[str] = ..., ready: bool = ..., members: _Optional[_Iterable[_Union[StoreMember, _Mapping]]] = ..., created_us: _Optional[int] = ..., configuration: _Optional[str] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., cluster_id: _Optional[str] = ..., version: _Optional[str] = ..., ready: _Optional[bool] = ..., members: _Optional[_Iterable[_Union[StoreMember, _Mapping]]] = ..., created_us: _Optional[int] = ..., configuration: _Optional[str] = ...) -> None: ...
 
 class StoreMember(_message.Message):
     __slots__ = ("node_id", "name", "voter", "leader", "kubernetes_node")
@@ -36,7 +36,7 @@ class StoreMember(_message.Message):
     voter: bool
     leader: bool
     kubernetes_node: str
-    def __init__(self, node_id: _Optional[int] = ..., name: _Optional[str] = ..., voter: bool = ..., leader: bool = ..., kubernetes_node: _Optional[str] = ...) -> None: ...
+    def __init__(self, node_id: _Optional[int] = ..., name: _Optional[str] = ..., voter: _Optional[bool] = ..., leader: _Optional[bool] = ..., kubernetes_node: _Optional[str] = ...) -> None: ...
 
 class ListStoresRequest(_message.Message):
     __slots__ = ("kubernetes_node",)

@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import registry_pb2 as reckon_dot_v1_dot_registry__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class RegistryStub(object):
+class RegistryStub:
     """The stores behind a gateway. Only a gateway serves this service. It asks each store with the caller's token, so the
     caller sees the stores in which it has the right `cluster/read`.
     """
@@ -53,7 +53,7 @@ class RegistryStub(object):
                 _registered_method=True)
 
 
-class RegistryServicer(object):
+class RegistryServicer:
     """The stores behind a gateway. Only a gateway serves this service. It asks each store with the caller's token, so the
     caller sees the stores in which it has the right `cluster/read`.
     """
@@ -105,7 +105,7 @@ def add_RegistryServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Registry(object):
+class Registry:
     """The stores behind a gateway. Only a gateway serves this service. It asks each store with the caller's token, so the
     caller sees the stores in which it has the right `cluster/read`.
     """

@@ -41,7 +41,7 @@ class ScavengeRequest(_message.Message):
     ignore_subscriptions: bool
     page_token: str
     archive: bool
-    def __init__(self, stream_id: _Optional[str] = ..., pattern: _Optional[str] = ..., before_time_us: _Optional[int] = ..., before_version: _Optional[int] = ..., keep_versions: _Optional[int] = ..., require_snapshot: bool = ..., dry_run: bool = ..., ignore_subscriptions: bool = ..., page_token: _Optional[str] = ..., archive: bool = ...) -> None: ...
+    def __init__(self, stream_id: _Optional[str] = ..., pattern: _Optional[str] = ..., before_time_us: _Optional[int] = ..., before_version: _Optional[int] = ..., keep_versions: _Optional[int] = ..., require_snapshot: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., ignore_subscriptions: _Optional[bool] = ..., page_token: _Optional[str] = ..., archive: _Optional[bool] = ...) -> None: ...
 
 class ScavengeResponse(_message.Message):
     __slots__ = ("streams", "next_page_token", "matches_nothing")
@@ -51,7 +51,7 @@ class ScavengeResponse(_message.Message):
     streams: _containers.RepeatedCompositeFieldContainer[ScavengedStream]
     next_page_token: str
     matches_nothing: bool
-    def __init__(self, streams: _Optional[_Iterable[_Union[ScavengedStream, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., matches_nothing: bool = ...) -> None: ...
+    def __init__(self, streams: _Optional[_Iterable[_Union[ScavengedStream, _Mapping]]] = ..., next_page_token: _Optional[str] = ..., matches_nothing: _Optional[bool] = ...) -> None: ...
 
 class ScavengedStream(_message.Message):
     __slots__ = ("stream_id", "events", "first_version", "last_version", "kept", "archive_key")
@@ -135,7 +135,7 @@ class RetentionRule(_message.Message):
     events_max: int
     require_snapshot: bool
     archive: bool
-    def __init__(self, pattern: _Optional[str] = ..., age_ms_max: _Optional[int] = ..., events_max: _Optional[int] = ..., require_snapshot: bool = ..., archive: bool = ...) -> None: ...
+    def __init__(self, pattern: _Optional[str] = ..., age_ms_max: _Optional[int] = ..., events_max: _Optional[int] = ..., require_snapshot: _Optional[bool] = ..., archive: _Optional[bool] = ...) -> None: ...
 
 class SetRetentionRequest(_message.Message):
     __slots__ = ("retention",)
@@ -151,7 +151,7 @@ class SetRetentionResponse(_message.Message):
     changed: bool
     unmatched_rules: int
     unmatched_rules_from_64: int
-    def __init__(self, changed: bool = ..., unmatched_rules: _Optional[int] = ..., unmatched_rules_from_64: _Optional[int] = ...) -> None: ...
+    def __init__(self, changed: _Optional[bool] = ..., unmatched_rules: _Optional[int] = ..., unmatched_rules_from_64: _Optional[int] = ...) -> None: ...
 
 class GetRetentionRequest(_message.Message):
     __slots__ = ()

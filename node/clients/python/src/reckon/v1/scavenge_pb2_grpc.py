@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import scavenge_pb2 as reckon_dot_v1_dot_scavenge__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class ScavengeStub(object):
+class ScavengeStub:
     """Removes the oldest events of streams: on request, or in the background by retention rules. Versions are never given
     again, also after all events of a stream were removed. The disk space is freed later, like that of deleted streams.
 
@@ -70,7 +70,7 @@ class ScavengeStub(object):
                 _registered_method=True)
 
 
-class ScavengeServicer(object):
+class ScavengeServicer:
     """Removes the oldest events of streams: on request, or in the background by retention rules. Versions are never given
     again, also after all events of a stream were removed. The disk space is freed later, like that of deleted streams.
 
@@ -162,7 +162,7 @@ def add_ScavengeServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Scavenge(object):
+class Scavenge:
     """Removes the oldest events of streams: on request, or in the background by retention rules. Versions are never given
     again, also after all events of a stream were removed. The disk space is freed later, like that of deleted streams.
 

@@ -96,7 +96,7 @@ class RegisterSchemaResponse(_message.Message):
     created: bool
     ignored: _containers.RepeatedScalarFieldContainer[str]
     notices: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, schema: _Optional[_Union[Schema, _Mapping]] = ..., created: bool = ..., ignored: _Optional[_Iterable[str]] = ..., notices: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, schema: _Optional[_Union[Schema, _Mapping]] = ..., created: _Optional[bool] = ..., ignored: _Optional[_Iterable[str]] = ..., notices: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class UnregisterSchemaRequest(_message.Message):
     __slots__ = ("event_type",)
@@ -122,7 +122,7 @@ class SetEnforcementResponse(_message.Message):
     __slots__ = ("changed",)
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     changed: bool
-    def __init__(self, changed: bool = ...) -> None: ...
+    def __init__(self, changed: _Optional[bool] = ...) -> None: ...
 
 class GetSchemaRequest(_message.Message):
     __slots__ = ("event_type", "version")

@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import schemas_pb2 as reckon_dot_v1_dot_schemas__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class SchemasStub(object):
+class SchemasStub:
     """The registry of schemas. An event type has numbered versions. Each event is validated by the version in its own
     `schema_version`, and upcasts convert it to the current version, which is the highest one.
 
@@ -80,7 +80,7 @@ class SchemasStub(object):
                 _registered_method=True)
 
 
-class SchemasServicer(object):
+class SchemasServicer:
     """The registry of schemas. An event type has numbered versions. Each event is validated by the version in its own
     `schema_version`, and upcasts convert it to the current version, which is the highest one.
 
@@ -195,7 +195,7 @@ def add_SchemasServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Schemas(object):
+class Schemas:
     """The registry of schemas. An event type has numbered versions. Each event is validated by the version in its own
     `schema_version`, and upcasts convert it to the current version, which is the highest one.
 

@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import security_pb2 as reckon_dot_v1_dot_security__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class SecurityStub(object):
+class SecurityStub:
     """Checks and revokes tokens: capability tokens, ServiceAccount tokens and OIDC tokens. Any node accepts every call.
     Revocations are replicated and part of backups. All times are in microseconds since 1970 UTC.
     """
@@ -68,7 +68,7 @@ class SecurityStub(object):
                 _registered_method=True)
 
 
-class SecurityServicer(object):
+class SecurityServicer:
     """Checks and revokes tokens: capability tokens, ServiceAccount tokens and OIDC tokens. Any node accepts every call.
     Revocations are replicated and part of backups. All times are in microseconds since 1970 UTC.
     """
@@ -157,7 +157,7 @@ def add_SecurityServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Security(object):
+class Security:
     """Checks and revokes tokens: capability tokens, ServiceAccount tokens and OIDC tokens. Any node accepts every call.
     Revocations are replicated and part of backups. All times are in microseconds since 1970 UTC.
     """

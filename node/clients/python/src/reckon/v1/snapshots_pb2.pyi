@@ -32,7 +32,7 @@ class Snapshot(_message.Message):
     saved_at_us: int
     version_at_us: int
     erased: bool
-    def __init__(self, stream_id: _Optional[str] = ..., version: _Optional[int] = ..., data: _Optional[bytes] = ..., content_type: _Optional[str] = ..., metadata: _Optional[bytes] = ..., source: _Optional[str] = ..., schema_version: _Optional[int] = ..., data_bytes: _Optional[int] = ..., saved_at_us: _Optional[int] = ..., version_at_us: _Optional[int] = ..., erased: bool = ...) -> None: ...
+    def __init__(self, stream_id: _Optional[str] = ..., version: _Optional[int] = ..., data: _Optional[bytes] = ..., content_type: _Optional[str] = ..., metadata: _Optional[bytes] = ..., source: _Optional[str] = ..., schema_version: _Optional[int] = ..., data_bytes: _Optional[int] = ..., saved_at_us: _Optional[int] = ..., version_at_us: _Optional[int] = ..., erased: _Optional[bool] = ...) -> None: ...
 
 class SaveSnapshotRequest(_message.Message):
     __slots__ = ("stream_id", "version", "data", "content_type", "metadata", "source", "schema_version", "keep")
@@ -62,7 +62,7 @@ class SaveSnapshotResponse(_message.Message):
     saved_at_us: int
     replaced: bool
     deleted: int
-    def __init__(self, saved_at_us: _Optional[int] = ..., replaced: bool = ..., deleted: _Optional[int] = ...) -> None: ...
+    def __init__(self, saved_at_us: _Optional[int] = ..., replaced: _Optional[bool] = ..., deleted: _Optional[int] = ...) -> None: ...
 
 class LoadSnapshotRequest(_message.Message):
     __slots__ = ("stream_id", "version", "max_version", "time_us", "schema_version", "consistency")
@@ -120,7 +120,7 @@ class ExistsSnapshotResponse(_message.Message):
     __slots__ = ("exists",)
     EXISTS_FIELD_NUMBER: _ClassVar[int]
     exists: bool
-    def __init__(self, exists: bool = ...) -> None: ...
+    def __init__(self, exists: _Optional[bool] = ...) -> None: ...
 
 class DeleteSnapshotsRequest(_message.Message):
     __slots__ = ("stream_id", "version", "all", "all_but_newest", "force")
@@ -134,7 +134,7 @@ class DeleteSnapshotsRequest(_message.Message):
     all: bool
     all_but_newest: int
     force: bool
-    def __init__(self, stream_id: _Optional[str] = ..., version: _Optional[int] = ..., all: bool = ..., all_but_newest: _Optional[int] = ..., force: bool = ...) -> None: ...
+    def __init__(self, stream_id: _Optional[str] = ..., version: _Optional[int] = ..., all: _Optional[bool] = ..., all_but_newest: _Optional[int] = ..., force: _Optional[bool] = ...) -> None: ...
 
 class DeleteSnapshotsResponse(_message.Message):
     __slots__ = ("deleted",)

@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import snapshots_pb2 as reckon_dot_v1_dot_snapshots__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class SnapshotsStub(object):
+class SnapshotsStub:
     """Stores snapshots of streams: states that a client has computed from the events of a stream up to a version. With a
     snapshot, a client reads only the events after it. Snapshots are replicated like events, but no read of events
     returns them. They are deleted together with their stream.
@@ -66,7 +66,7 @@ class SnapshotsStub(object):
                 _registered_method=True)
 
 
-class SnapshotsServicer(object):
+class SnapshotsServicer:
     """Stores snapshots of streams: states that a client has computed from the events of a stream up to a version. With a
     snapshot, a client reads only the events after it. Snapshots are replicated like events, but no read of events
     returns them. They are deleted together with their stream.
@@ -145,7 +145,7 @@ def add_SnapshotsServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Snapshots(object):
+class Snapshots:
     """Stores snapshots of streams: states that a client has computed from the events of a stream up to a version. With a
     snapshot, a client reads only the events after it. Snapshots are replicated like events, but no read of events
     returns them. They are deleted together with their stream.

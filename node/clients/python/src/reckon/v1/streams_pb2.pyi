@@ -115,7 +115,7 @@ class Expectation(_message.Message):
     STREAM_EXISTS_FIELD_NUMBER: _ClassVar[int]
     version: int
     stream_exists: bool
-    def __init__(self, version: _Optional[int] = ..., stream_exists: bool = ...) -> None: ...
+    def __init__(self, version: _Optional[int] = ..., stream_exists: _Optional[bool] = ...) -> None: ...
 
 class AppendResponse(_message.Message):
     __slots__ = ("streams", "first_position", "last_position", "epoch_us")
@@ -145,7 +145,7 @@ class Consistency(_message.Message):
     linearizable: bool
     stale: bool
     at_least_position: int
-    def __init__(self, linearizable: bool = ..., stale: bool = ..., at_least_position: _Optional[int] = ...) -> None: ...
+    def __init__(self, linearizable: _Optional[bool] = ..., stale: _Optional[bool] = ..., at_least_position: _Optional[int] = ...) -> None: ...
 
 class ReadFrom(_message.Message):
     __slots__ = ("at", "start", "end", "time_us")
@@ -157,7 +157,7 @@ class ReadFrom(_message.Message):
     start: bool
     end: bool
     time_us: int
-    def __init__(self, at: _Optional[int] = ..., start: bool = ..., end: bool = ..., time_us: _Optional[int] = ...) -> None: ...
+    def __init__(self, at: _Optional[int] = ..., start: _Optional[bool] = ..., end: _Optional[bool] = ..., time_us: _Optional[int] = ...) -> None: ...
 
 class ReadRequest(_message.Message):
     __slots__ = ("stream_id", "direction", "start_from", "limit", "consistency", "since_us", "until_us", "upcast", "revisions_of")
@@ -179,7 +179,7 @@ class ReadRequest(_message.Message):
     until_us: int
     upcast: bool
     revisions_of: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, stream_id: _Optional[str] = ..., direction: _Optional[_Union[Direction, str]] = ..., start_from: _Optional[_Union[ReadFrom, _Mapping]] = ..., limit: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., upcast: bool = ..., revisions_of: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, stream_id: _Optional[str] = ..., direction: _Optional[_Union[Direction, str]] = ..., start_from: _Optional[_Union[ReadFrom, _Mapping]] = ..., limit: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., upcast: _Optional[bool] = ..., revisions_of: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class ReadResponse(_message.Message):
     __slots__ = ("header", "events")
@@ -217,7 +217,7 @@ class EventBatch(_message.Message):
     doubt: bool
     removed_position: int
     upcast_revisions: _containers.RepeatedCompositeFieldContainer[UpcastRevision]
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., overtaken: bool = ..., continue_at: _Optional[int] = ..., doubt: bool = ..., removed_position: _Optional[int] = ..., upcast_revisions: _Optional[_Iterable[_Union[UpcastRevision, _Mapping]]] = ...) -> None: ...
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., overtaken: _Optional[bool] = ..., continue_at: _Optional[int] = ..., doubt: _Optional[bool] = ..., removed_position: _Optional[int] = ..., upcast_revisions: _Optional[_Iterable[_Union[UpcastRevision, _Mapping]]] = ...) -> None: ...
 
 class UpcastRevision(_message.Message):
     __slots__ = ("event_type", "revision")
@@ -247,7 +247,7 @@ class ReadAllRequest(_message.Message):
     until_us: int
     filter: _filter_pb2.Filter
     upcast: bool
-    def __init__(self, direction: _Optional[_Union[Direction, str]] = ..., start_from: _Optional[_Union[ReadFrom, _Mapping]] = ..., limit: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ..., include_system: bool = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., upcast: bool = ...) -> None: ...
+    def __init__(self, direction: _Optional[_Union[Direction, str]] = ..., start_from: _Optional[_Union[ReadFrom, _Mapping]] = ..., limit: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ..., include_system: _Optional[bool] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., upcast: _Optional[bool] = ...) -> None: ...
 
 class ReadAllResponse(_message.Message):
     __slots__ = ("header", "events")
@@ -281,7 +281,7 @@ class CountRequest(_message.Message):
     filter: _filter_pb2.Filter
     include_system: bool
     consistency: Consistency
-    def __init__(self, from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., include_system: bool = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ...) -> None: ...
+    def __init__(self, from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ...) -> None: ...
 
 class CountResponse(_message.Message):
     __slots__ = ("events", "removed", "next_position", "filter_failures", "continue_at", "doubt")
@@ -297,7 +297,7 @@ class CountResponse(_message.Message):
     filter_failures: _filter_pb2.FilterFailures
     continue_at: int
     doubt: bool
-    def __init__(self, events: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., next_position: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., continue_at: _Optional[int] = ..., doubt: bool = ...) -> None: ...
+    def __init__(self, events: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., next_position: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., continue_at: _Optional[int] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class AnyRequest(_message.Message):
     __slots__ = ("from_position", "to_position", "since_us", "until_us", "filter", "include_system", "consistency")
@@ -315,7 +315,7 @@ class AnyRequest(_message.Message):
     filter: _filter_pb2.Filter
     include_system: bool
     consistency: Consistency
-    def __init__(self, from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., include_system: bool = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ...) -> None: ...
+    def __init__(self, from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ...) -> None: ...
 
 class AnyResponse(_message.Message):
     __slots__ = ("any", "position", "removed", "next_position", "filter_failures", "continue_at", "doubt")
@@ -333,7 +333,7 @@ class AnyResponse(_message.Message):
     filter_failures: _filter_pb2.FilterFailures
     continue_at: int
     doubt: bool
-    def __init__(self, any: bool = ..., position: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., next_position: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., continue_at: _Optional[int] = ..., doubt: bool = ...) -> None: ...
+    def __init__(self, any: _Optional[bool] = ..., position: _Optional[int] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., next_position: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., continue_at: _Optional[int] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class CheckExpressionRequest(_message.Message):
     __slots__ = ("expression",)
@@ -349,7 +349,7 @@ class CheckExpressionResponse(_message.Message):
     type: str
     filter: bool
     variables: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, type: _Optional[str] = ..., filter: bool = ..., variables: _Optional[_Iterable[str]] = ...) -> None: ...
+    def __init__(self, type: _Optional[str] = ..., filter: _Optional[bool] = ..., variables: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class GetStreamRequest(_message.Message):
     __slots__ = ("stream_id", "consistency")
@@ -397,7 +397,7 @@ class StreamInfo(_message.Message):
     last_epoch_us: int
     deleted: bool
     tombstoned: bool
-    def __init__(self, stream_id: _Optional[str] = ..., exists: bool = ..., first_version: _Optional[int] = ..., last_version: _Optional[int] = ..., events: _Optional[int] = ..., first_epoch_us: _Optional[int] = ..., last_epoch_us: _Optional[int] = ..., deleted: bool = ..., tombstoned: bool = ...) -> None: ...
+    def __init__(self, stream_id: _Optional[str] = ..., exists: _Optional[bool] = ..., first_version: _Optional[int] = ..., last_version: _Optional[int] = ..., events: _Optional[int] = ..., first_epoch_us: _Optional[int] = ..., last_epoch_us: _Optional[int] = ..., deleted: _Optional[bool] = ..., tombstoned: _Optional[bool] = ...) -> None: ...
 
 class ListStreamsRequest(_message.Message):
     __slots__ = ("page_size", "page_token", "prefix", "include_system", "consistency", "pattern", "suffix", "regex", "include_deleted")
@@ -419,7 +419,7 @@ class ListStreamsRequest(_message.Message):
     suffix: str
     regex: str
     include_deleted: bool
-    def __init__(self, page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., prefix: _Optional[str] = ..., include_system: bool = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ..., pattern: _Optional[str] = ..., suffix: _Optional[str] = ..., regex: _Optional[str] = ..., include_deleted: bool = ...) -> None: ...
+    def __init__(self, page_size: _Optional[int] = ..., page_token: _Optional[str] = ..., prefix: _Optional[str] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ..., pattern: _Optional[str] = ..., suffix: _Optional[str] = ..., regex: _Optional[str] = ..., include_deleted: _Optional[bool] = ...) -> None: ...
 
 class ListStreamsResponse(_message.Message):
     __slots__ = ("streams", "next_page_token")
@@ -453,13 +453,13 @@ class HasEventsRequest(_message.Message):
     INCLUDE_SYSTEM_FIELD_NUMBER: _ClassVar[int]
     consistency: Consistency
     include_system: bool
-    def __init__(self, consistency: _Optional[_Union[Consistency, _Mapping]] = ..., include_system: bool = ...) -> None: ...
+    def __init__(self, consistency: _Optional[_Union[Consistency, _Mapping]] = ..., include_system: _Optional[bool] = ...) -> None: ...
 
 class HasEventsResponse(_message.Message):
     __slots__ = ("has_events",)
     HAS_EVENTS_FIELD_NUMBER: _ClassVar[int]
     has_events: bool
-    def __init__(self, has_events: bool = ...) -> None: ...
+    def __init__(self, has_events: _Optional[bool] = ...) -> None: ...
 
 class GetEventRequest(_message.Message):
     __slots__ = ("event_id", "consistency")
@@ -539,7 +539,7 @@ class WatchRequest(_message.Message):
     from_position: int
     include_system: bool
     consistency: Consistency
-    def __init__(self, features: _Optional[_Iterable[_Union[Feature, str]]] = ..., from_position: _Optional[int] = ..., include_system: bool = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ...) -> None: ...
+    def __init__(self, features: _Optional[_Iterable[_Union[Feature, str]]] = ..., from_position: _Optional[int] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ...) -> None: ...
 
 class WatchResponse(_message.Message):
     __slots__ = ("header", "notice", "caught_up")
@@ -595,7 +595,7 @@ class ChangedLink(_message.Message):
     STARTED_FIELD_NUMBER: _ClassVar[int]
     definition: _links_pb2.LinkDefinition
     started: bool
-    def __init__(self, definition: _Optional[_Union[_links_pb2.LinkDefinition, _Mapping]] = ..., started: bool = ...) -> None: ...
+    def __init__(self, definition: _Optional[_Union[_links_pb2.LinkDefinition, _Mapping]] = ..., started: _Optional[bool] = ...) -> None: ...
 
 class ChangedSnapshots(_message.Message):
     __slots__ = ("stream_id", "versions")

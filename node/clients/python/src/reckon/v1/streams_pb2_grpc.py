@@ -6,7 +6,7 @@ import warnings
 from reckon.v1 import keys_pb2 as reckon_dot_v1_dot_keys__pb2
 from reckon.v1 import streams_pb2 as reckon_dot_v1_dot_streams__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -26,7 +26,7 @@ if _version_not_supported:
     )
 
 
-class StreamsStub(object):
+class StreamsStub:
     """Appends events, reads them, and deletes or truncates streams. Any node accepts every call; a call that only the
     leader can execute is forwarded to it.
     """
@@ -124,7 +124,7 @@ class StreamsStub(object):
                 _registered_method=True)
 
 
-class StreamsServicer(object):
+class StreamsServicer:
     """Appends events, reads them, and deletes or truncates streams. Any node accepts every call; a call that only the
     leader can execute is forwarded to it.
     """
@@ -352,7 +352,7 @@ def add_StreamsServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Streams(object):
+class Streams:
     """Appends events, reads them, and deletes or truncates streams. Any node accepts every call; a call that only the
     leader can execute is forwarded to it.
     """

@@ -63,7 +63,7 @@ class Selector(_message.Message):
     event_pattern: EventPattern
     event_payload: EventPayload
     tags: _filter_pb2.Tags
-    def __init__(self, all: bool = ..., stream: _Optional[str] = ..., event_type: _Optional[str] = ..., event_pattern: _Optional[_Union[EventPattern, _Mapping]] = ..., event_payload: _Optional[_Union[EventPayload, _Mapping]] = ..., tags: _Optional[_Union[_filter_pb2.Tags, _Mapping]] = ...) -> None: ...
+    def __init__(self, all: _Optional[bool] = ..., stream: _Optional[str] = ..., event_type: _Optional[str] = ..., event_pattern: _Optional[_Union[EventPattern, _Mapping]] = ..., event_payload: _Optional[_Union[EventPayload, _Mapping]] = ..., tags: _Optional[_Union[_filter_pb2.Tags, _Mapping]] = ...) -> None: ...
 
 class EventPattern(_message.Message):
     __slots__ = ("stream", "fields")
@@ -131,7 +131,7 @@ class SubscriptionDefinition(_message.Message):
     sink: Sink
     description: str
     kurrentdb: str
-    def __init__(self, name: _Optional[str] = ..., type: _Optional[str] = ..., selector: _Optional[_Union[Selector, _Mapping]] = ..., start_from: _Optional[_Union[StartFrom, _Mapping]] = ..., pool_size: _Optional[int] = ..., key_expression: _Optional[str] = ..., partition: _Optional[_Union[_filter_pb2.Partition, _Mapping]] = ..., ack_timeout_ms: _Optional[int] = ..., max_retries: _Optional[int] = ..., retry_backoff_ms_min: _Optional[int] = ..., retry_backoff_ms_max: _Optional[int] = ..., max_in_flight: _Optional[int] = ..., buffer_size: _Optional[int] = ..., strategy: _Optional[_Union[BufferStrategy, str]] = ..., buffer_warning_percent: _Optional[int] = ..., hold_key: bool = ..., sink: _Optional[_Union[Sink, _Mapping]] = ..., description: _Optional[str] = ..., kurrentdb: _Optional[str] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., type: _Optional[str] = ..., selector: _Optional[_Union[Selector, _Mapping]] = ..., start_from: _Optional[_Union[StartFrom, _Mapping]] = ..., pool_size: _Optional[int] = ..., key_expression: _Optional[str] = ..., partition: _Optional[_Union[_filter_pb2.Partition, _Mapping]] = ..., ack_timeout_ms: _Optional[int] = ..., max_retries: _Optional[int] = ..., retry_backoff_ms_min: _Optional[int] = ..., retry_backoff_ms_max: _Optional[int] = ..., max_in_flight: _Optional[int] = ..., buffer_size: _Optional[int] = ..., strategy: _Optional[_Union[BufferStrategy, str]] = ..., buffer_warning_percent: _Optional[int] = ..., hold_key: _Optional[bool] = ..., sink: _Optional[_Union[Sink, _Mapping]] = ..., description: _Optional[str] = ..., kurrentdb: _Optional[str] = ...) -> None: ...
 
 class StartFrom(_message.Message):
     __slots__ = ("beginning", "end", "position", "time_us", "version")
@@ -145,7 +145,7 @@ class StartFrom(_message.Message):
     position: int
     time_us: int
     version: int
-    def __init__(self, beginning: bool = ..., end: bool = ..., position: _Optional[int] = ..., time_us: _Optional[int] = ..., version: _Optional[int] = ...) -> None: ...
+    def __init__(self, beginning: _Optional[bool] = ..., end: _Optional[bool] = ..., position: _Optional[int] = ..., time_us: _Optional[int] = ..., version: _Optional[int] = ...) -> None: ...
 
 class Sink(_message.Message):
     __slots__ = ("url", "mode", "batch_max", "timeout_ms", "concurrency", "headers")

@@ -87,7 +87,7 @@ class CreateSubscriptionRequest(_message.Message):
     KEEP_OMITTED_SETTINGS_FIELD_NUMBER: _ClassVar[int]
     definition: _subscription_pb2.SubscriptionDefinition
     keep_omitted_settings: bool
-    def __init__(self, definition: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ..., keep_omitted_settings: bool = ...) -> None: ...
+    def __init__(self, definition: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ..., keep_omitted_settings: _Optional[bool] = ...) -> None: ...
 
 class CreateSubscriptionResponse(_message.Message):
     __slots__ = ("subscription", "created", "left_out", "doubt")
@@ -99,7 +99,7 @@ class CreateSubscriptionResponse(_message.Message):
     created: bool
     left_out: LeftOut
     doubt: bool
-    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., created: bool = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., doubt: bool = ...) -> None: ...
+    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., created: _Optional[bool] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
 
 class UpdateSubscriptionRequest(_message.Message):
     __slots__ = ("definition", "expected_revision")
@@ -115,7 +115,7 @@ class UpdateSubscriptionResponse(_message.Message):
     CHANGED_FIELD_NUMBER: _ClassVar[int]
     subscription: Subscription
     changed: bool
-    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., changed: bool = ...) -> None: ...
+    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., changed: _Optional[bool] = ...) -> None: ...
 
 class GetSubscriptionRequest(_message.Message):
     __slots__ = ("subscription",)
@@ -171,7 +171,7 @@ class ExistsSubscriptionResponse(_message.Message):
     __slots__ = ("exists",)
     EXISTS_FIELD_NUMBER: _ClassVar[int]
     exists: bool
-    def __init__(self, exists: bool = ...) -> None: ...
+    def __init__(self, exists: _Optional[bool] = ...) -> None: ...
 
 class ResetSubscriptionRequest(_message.Message):
     __slots__ = ("subscription", "to")
@@ -191,7 +191,7 @@ class ResetSubscriptionResponse(_message.Message):
     left_out: LeftOut
     doubt: bool
     has_reader: bool
-    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., doubt: bool = ..., has_reader: bool = ...) -> None: ...
+    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., left_out: _Optional[_Union[LeftOut, _Mapping]] = ..., doubt: _Optional[bool] = ..., has_reader: _Optional[bool] = ...) -> None: ...
 
 class AckRequest(_message.Message):
     __slots__ = ("subscription", "position", "stream_version")
@@ -227,7 +227,7 @@ class ConsumeRequest(_message.Message):
     demand: Demand
     settle: Settle
     lost: bool
-    def __init__(self, open: _Optional[_Union[OpenConsumer, _Mapping]] = ..., demand: _Optional[_Union[Demand, _Mapping]] = ..., settle: _Optional[_Union[Settle, _Mapping]] = ..., lost: bool = ...) -> None: ...
+    def __init__(self, open: _Optional[_Union[OpenConsumer, _Mapping]] = ..., demand: _Optional[_Union[Demand, _Mapping]] = ..., settle: _Optional[_Union[Settle, _Mapping]] = ..., lost: _Optional[bool] = ...) -> None: ...
 
 class OpenConsumer(_message.Message):
     __slots__ = ("subscription", "consumer", "key_window", "pull", "upcast", "pending_max", "user", "extends_timeouts")
@@ -247,7 +247,7 @@ class OpenConsumer(_message.Message):
     pending_max: int
     user: str
     extends_timeouts: bool
-    def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., consumer: _Optional[str] = ..., key_window: _Optional[int] = ..., pull: bool = ..., upcast: bool = ..., pending_max: _Optional[int] = ..., user: _Optional[str] = ..., extends_timeouts: bool = ...) -> None: ...
+    def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., consumer: _Optional[str] = ..., key_window: _Optional[int] = ..., pull: _Optional[bool] = ..., upcast: _Optional[bool] = ..., pending_max: _Optional[int] = ..., user: _Optional[str] = ..., extends_timeouts: _Optional[bool] = ...) -> None: ...
 
 class Demand(_message.Message):
     __slots__ = ("add", "set", "unlimited")
@@ -257,7 +257,7 @@ class Demand(_message.Message):
     add: int
     set: int
     unlimited: bool
-    def __init__(self, add: _Optional[int] = ..., set: _Optional[int] = ..., unlimited: bool = ...) -> None: ...
+    def __init__(self, add: _Optional[int] = ..., set: _Optional[int] = ..., unlimited: _Optional[bool] = ...) -> None: ...
 
 class Settle(_message.Message):
     __slots__ = ("ack", "ack_upto", "retry", "park", "skip", "rest_is_unhandled", "extend")
@@ -275,7 +275,7 @@ class Settle(_message.Message):
     skip: _containers.RepeatedScalarFieldContainer[int]
     rest_is_unhandled: bool
     extend: _containers.RepeatedScalarFieldContainer[int]
-    def __init__(self, ack: _Optional[_Iterable[int]] = ..., ack_upto: _Optional[int] = ..., retry: _Optional[_Iterable[_Union[Retry, _Mapping]]] = ..., park: _Optional[_Iterable[_Union[Park, _Mapping]]] = ..., skip: _Optional[_Iterable[int]] = ..., rest_is_unhandled: bool = ..., extend: _Optional[_Iterable[int]] = ...) -> None: ...
+    def __init__(self, ack: _Optional[_Iterable[int]] = ..., ack_upto: _Optional[int] = ..., retry: _Optional[_Iterable[_Union[Retry, _Mapping]]] = ..., park: _Optional[_Iterable[_Union[Park, _Mapping]]] = ..., skip: _Optional[_Iterable[int]] = ..., rest_is_unhandled: _Optional[bool] = ..., extend: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Retry(_message.Message):
     __slots__ = ("id", "reason", "after_ms")
@@ -319,13 +319,13 @@ class ConsumerOpened(_message.Message):
     standby: bool
     can_extend: bool
     reports_updates: bool
-    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., standby: bool = ..., can_extend: bool = ..., reports_updates: bool = ...) -> None: ...
+    def __init__(self, subscription: _Optional[_Union[Subscription, _Mapping]] = ..., standby: _Optional[bool] = ..., can_extend: _Optional[bool] = ..., reports_updates: _Optional[bool] = ...) -> None: ...
 
 class ConsumerRole(_message.Message):
     __slots__ = ("standby",)
     STANDBY_FIELD_NUMBER: _ClassVar[int]
     standby: bool
-    def __init__(self, standby: bool = ...) -> None: ...
+    def __init__(self, standby: _Optional[bool] = ...) -> None: ...
 
 class Deliveries(_message.Message):
     __slots__ = ("deliveries",)
@@ -347,7 +347,7 @@ class Delivery(_message.Message):
     replayed: bool
     key: str
     epoch: int
-    def __init__(self, event: _Optional[_Union[_event_pb2.Event, _Mapping]] = ..., id: _Optional[int] = ..., attempt: _Optional[int] = ..., replayed: bool = ..., key: _Optional[str] = ..., epoch: _Optional[int] = ...) -> None: ...
+    def __init__(self, event: _Optional[_Union[_event_pb2.Event, _Mapping]] = ..., id: _Optional[int] = ..., attempt: _Optional[int] = ..., replayed: _Optional[bool] = ..., key: _Optional[str] = ..., epoch: _Optional[int] = ...) -> None: ...
 
 class FollowRequest(_message.Message):
     __slots__ = ("selector", "filter", "start_from", "include_system", "consistency", "upcast")
@@ -363,7 +363,7 @@ class FollowRequest(_message.Message):
     include_system: bool
     consistency: _streams_pb2.Consistency
     upcast: bool
-    def __init__(self, selector: _Optional[_Union[_subscription_pb2.Selector, _Mapping]] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., start_from: _Optional[_Union[_streams_pb2.ReadFrom, _Mapping]] = ..., include_system: bool = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ..., upcast: bool = ...) -> None: ...
+    def __init__(self, selector: _Optional[_Union[_subscription_pb2.Selector, _Mapping]] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., start_from: _Optional[_Union[_streams_pb2.ReadFrom, _Mapping]] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ..., upcast: _Optional[bool] = ...) -> None: ...
 
 class FollowResponse(_message.Message):
     __slots__ = ("header", "events", "caught_up")
@@ -461,7 +461,7 @@ class DiscardParkedRequest(_message.Message):
     subscription: SubscriptionRef
     positions: _containers.RepeatedScalarFieldContainer[int]
     all: bool
-    def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., positions: _Optional[_Iterable[int]] = ..., all: bool = ...) -> None: ...
+    def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., positions: _Optional[_Iterable[int]] = ..., all: _Optional[bool] = ...) -> None: ...
 
 class DiscardParkedResponse(_message.Message):
     __slots__ = ("discarded",)
@@ -545,7 +545,7 @@ class SubscriptionHealth(_message.Message):
     failing: FailingEvent
     failing_events: int
     reader_problem: ReaderProblem
-    def __init__(self, name: _Optional[str] = ..., key: _Optional[str] = ..., type: _Optional[str] = ..., lag_events: _Optional[int] = ..., lag_is_at_least: bool = ..., lag_ms: _Optional[int] = ..., consumers: _Optional[int] = ..., standby: _Optional[int] = ..., mode: _Optional[_Union[SubscriptionMode, str]] = ..., buffered: _Optional[int] = ..., capacity: _Optional[int] = ..., buffer_warning: bool = ..., demand: _Optional[int] = ..., demand_unlimited: bool = ..., in_flight: _Optional[int] = ..., parked: _Optional[int] = ..., dropped: _Optional[int] = ..., delivered: _Optional[int] = ..., redelivered: _Optional[int] = ..., acknowledged: _Optional[int] = ..., skipped: _Optional[int] = ..., stalled: bool = ..., reason: _Optional[str] = ..., checkpoint_position: _Optional[int] = ..., checkpoint_at_us: _Optional[int] = ..., last_settled_at_us: _Optional[int] = ..., held_keys: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., failing: _Optional[_Union[FailingEvent, _Mapping]] = ..., failing_events: _Optional[int] = ..., reader_problem: _Optional[_Union[ReaderProblem, _Mapping]] = ...) -> None: ...
+    def __init__(self, name: _Optional[str] = ..., key: _Optional[str] = ..., type: _Optional[str] = ..., lag_events: _Optional[int] = ..., lag_is_at_least: _Optional[bool] = ..., lag_ms: _Optional[int] = ..., consumers: _Optional[int] = ..., standby: _Optional[int] = ..., mode: _Optional[_Union[SubscriptionMode, str]] = ..., buffered: _Optional[int] = ..., capacity: _Optional[int] = ..., buffer_warning: _Optional[bool] = ..., demand: _Optional[int] = ..., demand_unlimited: _Optional[bool] = ..., in_flight: _Optional[int] = ..., parked: _Optional[int] = ..., dropped: _Optional[int] = ..., delivered: _Optional[int] = ..., redelivered: _Optional[int] = ..., acknowledged: _Optional[int] = ..., skipped: _Optional[int] = ..., stalled: _Optional[bool] = ..., reason: _Optional[str] = ..., checkpoint_position: _Optional[int] = ..., checkpoint_at_us: _Optional[int] = ..., last_settled_at_us: _Optional[int] = ..., held_keys: _Optional[int] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., failing: _Optional[_Union[FailingEvent, _Mapping]] = ..., failing_events: _Optional[int] = ..., reader_problem: _Optional[_Union[ReaderProblem, _Mapping]] = ...) -> None: ...
 
 class ReaderProblem(_message.Message):
     __slots__ = ("reason", "message", "is_warning")
@@ -555,7 +555,7 @@ class ReaderProblem(_message.Message):
     reason: str
     message: str
     is_warning: bool
-    def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., is_warning: bool = ...) -> None: ...
+    def __init__(self, reason: _Optional[str] = ..., message: _Optional[str] = ..., is_warning: _Optional[bool] = ...) -> None: ...
 
 class FailingEvent(_message.Message):
     __slots__ = ("position", "stream_id", "version", "event_type", "attempts", "reason")

@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import subscriptions_pb2 as reckon_dot_v1_dot_subscriptions__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class SubscriptionsStub(object):
+class SubscriptionsStub:
     """Delivers new events: with `Follow` to any client, and with subscriptions to consumers that acknowledge them.
 
     Subscriptions and their checkpoints are replicated: they survive consumer, node and leader failures. Any node accepts
@@ -113,7 +113,7 @@ class SubscriptionsStub(object):
                 _registered_method=True)
 
 
-class SubscriptionsServicer(object):
+class SubscriptionsServicer:
     """Delivers new events: with `Follow` to any client, and with subscriptions to consumers that acknowledge them.
 
     Subscriptions and their checkpoints are replicated: they survive consumer, node and leader failures. Any node accepts
@@ -306,7 +306,7 @@ def add_SubscriptionsServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Subscriptions(object):
+class Subscriptions:
     """Delivers new events: with `Follow` to any client, and with subscriptions to consumers that acknowledge them.
 
     Subscriptions and their checkpoints are replicated: they survive consumer, node and leader failures. Any node accepts

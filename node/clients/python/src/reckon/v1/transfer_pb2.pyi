@@ -18,7 +18,7 @@ class ImportRequest(_message.Message):
     preserve: bool
     allow_plain: bool
     whole_streams: bool
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., preserve: bool = ..., allow_plain: bool = ..., whole_streams: bool = ...) -> None: ...
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., preserve: _Optional[bool] = ..., allow_plain: _Optional[bool] = ..., whole_streams: _Optional[bool] = ...) -> None: ...
 
 class ImportResponse(_message.Message):
     __slots__ = ("imported", "skipped", "ended_preservation")
@@ -28,4 +28,4 @@ class ImportResponse(_message.Message):
     imported: int
     skipped: int
     ended_preservation: bool
-    def __init__(self, imported: _Optional[int] = ..., skipped: _Optional[int] = ..., ended_preservation: bool = ...) -> None: ...
+    def __init__(self, imported: _Optional[int] = ..., skipped: _Optional[int] = ..., ended_preservation: _Optional[bool] = ...) -> None: ...

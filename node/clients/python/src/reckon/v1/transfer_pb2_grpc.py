@@ -5,7 +5,7 @@ import warnings
 
 from reckon.v1 import transfer_pb2 as reckon_dot_v1_dot_transfer__pb2
 
-GRPC_GENERATED_VERSION = '1.80.0'
+GRPC_GENERATED_VERSION = '1.86.1'
 GRPC_VERSION = grpc.__version__
 _version_not_supported = False
 
@@ -25,7 +25,7 @@ if _version_not_supported:
     )
 
 
-class TransferStub(object):
+class TransferStub:
     """Imports the events of another store. To export events, use `Streams.ReadAll`. Needs feature level 5.
     """
 
@@ -42,7 +42,7 @@ class TransferStub(object):
                 _registered_method=True)
 
 
-class TransferServicer(object):
+class TransferServicer:
     """Imports the events of another store. To export events, use `Streams.ReadAll`. Needs feature level 5.
     """
 
@@ -71,7 +71,7 @@ def add_TransferServicer_to_server(servicer, server):
 
 
  # This class is part of an EXPERIMENTAL API.
-class Transfer(object):
+class Transfer:
     """Imports the events of another store. To export events, use `Streams.ReadAll`. Needs feature level 5.
     """
 
