@@ -63,8 +63,8 @@ pub fn node_program() -> PathBuf {
     programs_folder().join("reckon-node")
 }
 
-/// Cargo puts the programs of a profile into one folder, and test programs into its subfolder `deps`.
+/// Cargo puts the programs of a profile into one folder, and a test program into its subfolder `build/PACKAGE/HASH/out`.
 fn programs_folder() -> PathBuf {
     let test = std::env::current_exe().expect("the path of this test program");
-    test.ancestors().nth(2).expect("a test program is in a target folder").to_owned()
+    test.ancestors().nth(5).expect("a test program is in a target folder").to_owned()
 }
