@@ -4,8 +4,8 @@
   <artifactId>orders</artifactId>
   <version>1</version>
   <properties>
-    <grpc>1.85.1</grpc>
-    <protobuf>4.36.2</protobuf>
+    <grpc>1.86.0</grpc>
+    <protobuf>4.37.1</protobuf>
   </properties>
   <dependencies>
     <dependency>
@@ -32,21 +32,38 @@
   <build>
     <plugins>
       <plugin>
+        <artifactId>maven-dependency-plugin</artifactId>
+        <version>3.11.0</version>
+      </plugin>
+      <plugin>
+        <artifactId>maven-enforcer-plugin</artifactId>
+        <version>3.8.0</version>
+        <configuration>
+          <rules>
+            <requireJavaVersion>
+              <version>25</version>
+            </requireJavaVersion>
+            <requireMavenVersion>
+              <version>3.10</version>
+            </requireMavenVersion>
+          </rules>
+        </configuration>
+      </plugin>
+      <plugin>
         <groupId>io.github.ascopes</groupId>
         <artifactId>protobuf-maven-plugin</artifactId>
-        <!-- Later versions need Maven 3.9. -->
-        <version>3.10.3</version>
+        <version>5.1.14</version>
         <configuration>
-          <protocVersion>${protobuf}</protocVersion>
+          <protoc>${protobuf}</protoc>
           <sourceDirectories>proto</sourceDirectories>
           <outputDirectory>generated</outputDirectory>
-          <binaryMavenPlugins>
-            <binaryMavenPlugin>
+          <plugins>
+            <plugin kind="binary-maven">
               <groupId>io.grpc</groupId>
               <artifactId>protoc-gen-grpc-java</artifactId>
               <version>${grpc}</version>
-            </binaryMavenPlugin>
-          </binaryMavenPlugins>
+            </plugin>
+          </plugins>
         </configuration>
       </plugin>
     </plugins>

@@ -18,7 +18,7 @@ public final class Scenario {
         client = EventStoreDBClient.create(settings);
         var groups = EventStoreDBPersistentSubscriptionsClient.from(client);
         var ids = new ArrayList<>(List.of(UUID.randomUUID()));
-        append("order-1", ExpectedRevision.noStream(), ids.get(0));
+        append("order-1", ExpectedRevision.noStream(), ids.getFirst());
         var conflict = failure(() -> append("order-1", ExpectedRevision.noStream(), UUID.randomUUID()));
         check(conflict instanceof WrongExpectedVersionException, conflict);
         check(read("$ce-order").equals(ids), "the category has the event");
@@ -34,7 +34,7 @@ public final class Scenario {
                 received.add(event.getEvent().getEventId());
             }
         }, SubscribeToStreamOptions.get().fromStart()).get();
-        check(received.take().equals(ids.get(0)), "the subscription has the event");
+        check(received.take().equals(ids.getFirst()), "the subscription has the event");
         subscription.stop();
         groups.createToStream("order-1", "mail", CreatePersistentSubscriptionToStreamOptions.get().fromStart()).get();
 

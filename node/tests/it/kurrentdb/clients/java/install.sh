@@ -1,2 +1,2 @@
-mvn --quiet --batch-mode dependency:copy-dependencies -DoutputDirectory=lib
-javac -Xlint:all,-path,-processing,-classfile -Werror -cp 'lib/*' Scenario.java
+mvn --quiet --batch-mode enforcer:enforce dependency:copy-dependencies -DoutputDirectory=lib
+javac --release 25 -Xlint:all,-path,-processing,-classfile -Werror -cp 'lib/*' Scenario.java

@@ -24,7 +24,7 @@ def with_retries(call):
     for _ in range(100):
         try:
             return call()
-        except (exceptions.GrpcError, exceptions.DiscoveryFailedError):
+        except exceptions.GrpcError, exceptions.DiscoveryFailedError:
             time.sleep(0.2)
     return call()
 
