@@ -112,7 +112,7 @@ function checkValue(name: string, field: DescField, value: unknown): void {
     checkMessage(name, field.message, value as Record<string, unknown>);
   } else if (field.scalar === ScalarType.STRING) {
     // UTF-8 would replace half of a surrogate pair, so that two different names become equal.
-    if (typeof value !== "string" || /\p{Surrogate}/u.test(value)) throw invalid(name, value, "a well-formed string");
+    if (typeof value !== "string" || !value.isWellFormed()) throw invalid(name, value, "a well-formed string");
   } else if (field.scalar === ScalarType.BOOL) {
     checkType(name, value, "boolean");
   } else if (field.scalar === ScalarType.BYTES) {

@@ -191,7 +191,6 @@ async function foldStream<S, E extends EventBody>(
       folded.isWhole &&= !event.erased && !event.upcastError;
     });
     if (folded.events === 0) start?.check(read);
-    // A property after a spread takes Node 20 twenty times as long.
     return { state, stateVersion: reading.lastVersion, ...folded };
   } catch (error) {
     const isAbsent =

@@ -1,4 +1,4 @@
-import { randomUUID } from "node:crypto";
+import { randomUUIDv7 } from "node:crypto";
 import type { MessageInitShape } from "@bufbuild/protobuf";
 import { checkKeys, checkType, invalid, microseconds } from "./check.js";
 import type * as v1 from "./gen/v1.js";
@@ -77,7 +77,7 @@ export function encodeEvent(
   const data = encodeData(`${field}.data`, event.data, { contentType: event.contentType, encoder, owner: event.type });
   const metadata = encodeData(`${field}.metadata`, event.metadata, { encoder, owner: event.type });
   return {
-    eventId: event.id ?? uuidV7(),
+    eventId: event.id ?? randomUUIDv7(),
     eventType: event.type,
     data: data.bytes,
     dataContentType: data.contentType,
@@ -124,10 +124,4 @@ export function decodeEvent<E extends EventBody>(raw: v1.Event): RecordedEvent<E
 export function dateOf(microseconds: bigint): Date {
   // The division rounds towards 0, which is upwards before 1970.
   return new Date(Number((microseconds < 0n ? microseconds - 999n : microseconds) / 1000n));
-}
-
-/** The store's own kind of id. Node 20 creates only version 4, which provides the random bits and the variant. */
-function uuidV7(): string {
-  const time = Date.now().toString(16).padStart(12, "0");
-  return `${time.slice(0, 8)}-${time.slice(8)}-7${randomUUID().slice(15)}`;
 }

@@ -1,6 +1,6 @@
 // The failures of handlers, and their reasons for the store.
 
-import { inspect, types } from "node:util";
+import { inspect } from "node:util";
 import { checkKeys, milliseconds } from "./check.js";
 import { REASON_BYTES_MAX, REASON_ERRORS_MAX, RETRY_DELAY_MS_MAX } from "./limits.js";
 
@@ -49,7 +49,7 @@ export function explain(error: unknown): string {
 function examine(error: unknown): { text: string; causes: unknown[] } {
   try {
     // Under Jest, the errors of Node are from another realm.
-    if (!(error instanceof Error) && !types.isNativeError(error))
+    if (!(error instanceof Error) && !Error.isError(error))
       return { text: `${typeof error}: ${inspect(error, { breakLength: Infinity })}`, causes: [] };
     const { constructor, name, message, cause, errors } = error as Error & { errors?: unknown };
     const type = name === "Error" ? constructor.name : name;

@@ -1,5 +1,5 @@
-// JSON with exact integers. Node 20 has neither `JSON.rawJSON` nor the source text in a reviver, so large integers pass
-// the built-in functions as strings with a random prefix.
+// JSON with exact integers. Large integers and `RawJson` pass the built-in functions as strings with a random prefix:
+// `JSON.rawJSON` refuses objects and arrays, and a reviver that reads the source text is slower.
 
 import { randomUUID } from "node:crypto";
 import { types } from "node:util";

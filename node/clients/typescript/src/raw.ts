@@ -38,7 +38,7 @@ export function rawServices(connection: Connection): RawServices {
       const call = method.methodKind === "unary" ? unary : streaming;
       return [
         method.localName,
-        (request: never, options: RawOptions = {}, ...surplus: unknown[]) => {
+        (request: MessageInitShape<DescMessage>, options: RawOptions = {}, ...surplus: unknown[]) => {
           checkArity(method.localName, 2 + surplus.length, 2);
           return call(connection, method, request, options);
         },
@@ -52,7 +52,7 @@ export function rawServices(connection: Connection): RawServices {
 async function unary(
   connection: Connection,
   method: DescMethod,
-  request: never,
+  request: MessageInitShape<DescMessage>,
   options: RawOptions,
 ): Promise<unknown> {
   checkOptions(options);
@@ -70,12 +70,16 @@ async function unary(
 async function* streaming(
   connection: Connection,
   method: DescMethod,
-  request: never,
+  request: unknown,
   options: RawOptions,
 ): AsyncGenerator<unknown, void> {
   checkOptions(options);
   const single = method.methodKind === "server_streaming";
-  const call = connection.start(method, single ? encode(method.input, request) : undefined, options);
+  const call = connection.start(
+    method,
+    single ? encode(method.input, request as MessageInitShape<DescMessage>) : undefined,
+    options,
+  );
   const sendAll = async (requests: Requests<DescMessage>) => {
     for await (const next of requests) {
       // `next` throws the error of a broken call.
@@ -83,7 +87,7 @@ async function* streaming(
     }
     call.end();
   };
-  if (!single) sendAll(request).catch((error: unknown) => call.cancel(error));
+  if (!single) sendAll(request as Requests<DescMessage>).catch((error: unknown) => call.cancel(error));
   try {
     for (let answer; (answer = await call.next());) yield answer;
   } finally {

@@ -14,8 +14,8 @@ const ANYTHING = ts.TypeFlags.Any | ts.TypeFlags.Unknown;
 
 export const OPTIONS: ts.CompilerOptions = {
   strict: true,
-  module: ts.ModuleKind.Node16,
-  lib: ["lib.es2023.d.ts"],
+  module: ts.ModuleKind.NodeNext,
+  lib: ["lib.es2025.d.ts"],
   types: ["node"],
 };
 

@@ -25,14 +25,14 @@ class Account {
 /** The first three kinds are restored. */
 export const KINDS: [generate: (n: number) => unknown, convert?: (saved: never) => unknown][] = [
   [(n) => n],
-  [(n) => new Date(n), (saved) => new Date(saved)],
-  [(n) => new Account(n), (saved) => new Account(saved)],
-  [(n) => new Account(n, n), (saved) => new Account(saved)],
+  [(n) => new Date(n), (saved: string) => new Date(saved)],
+  [(n) => new Account(n), (saved: number) => new Account(saved)],
+  [(n) => new Account(n, n), (saved: number) => new Account(saved)],
   [(n) => ({ [n]: undefined })],
   [() => -0],
   [(n) => BigInt(n)],
   [(n) => Array<unknown>(2).fill({ count: n })],
-  [(n) => ({ b: n, a: new Date(n) }), ({ a, b }) => ({ a: new Date(a), b })],
+  [(n) => ({ b: n, a: new Date(n) }), ({ a, b }: { a: string; b: number }) => ({ a: new Date(a), b })],
   [(n) => Object.create(n % 2 ? null : Object.prototype, { n: { value: n, enumerable: n % 2 > 0 } }) as unknown],
 ];
 
