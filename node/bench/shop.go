@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"crypto/sha1"
 	"encoding/binary"
 	"encoding/json"
 	"errors"
@@ -17,8 +18,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc"
 
 	"reckon.dev/reckon.git/node/clients/go/reckon"
@@ -52,7 +53,6 @@ type report map[string]any
 func main() {
 	flag.Parse()
 	*clients = min(*clients, *orders)
-	uuid.EnableRandPool()
 	for index := range data {
 		data[index] = createData()
 	}
@@ -81,7 +81,7 @@ func dial(ctx context.Context, address string) (net.Conn, error) {
 
 func createData() []byte {
 	line := must(json.Marshal(map[string]any{
-		"customerId": uuid.New(), "productId": uuid.New(), "addedAt": time.Now().UTC(), "currency": "EUR",
+		"customerId": uuid.NewV4(), "productId": uuid.NewV4(), "addedAt": time.Now().UTC(), "currency": "EUR",
 		"quantity": 1 + rand.N(9), "unitPrice": float64(rand.N(100_000)) / 100, "warehouse": fmt.Sprint("W-", rand.N(200)),
 	}))
 	return fmt.Appendf(nil, "%-*s", dataBytes, line)
@@ -91,8 +91,8 @@ func createData() []byte {
 func handleCommand(client int) {
 	ctx, store, share := context.Background(), stores[client%len(stores)], *orders / *clients
 	order := binary.LittleEndian.AppendUint64(nil, uint64(client*share+rand.N(share)))
-	stream := "bench-" + uuid.NewSHA1(uuid.NameSpaceOID, order).String()
-	event := reckon.NewEvent{ID: uuid.NewString(), Type: "Benched", Data: json.RawMessage(data[rand.N(dataVariants)])}
+	stream := "bench-" + deriveUUID(order).String()
+	event := reckon.NewEvent{ID: uuid.NewV4().String(), Type: "Benched", Data: json.RawMessage(data[rand.N(dataVariants)])}
 	appended := must(store.Append(ctx, stream, expect(ctx, store, stream), event))
 	if journal != nil {
 		journal.Printf("%d,%s", appended.LastPosition, time.Now().Format(time.RFC3339Nano))
@@ -188,4 +188,14 @@ func must[T any](value T, err error) T {
 		log.Fatal(err)
 	}
 	return value
+}
+
+var namespaceOID = uuid.MustParse("6ba7b812-9dad-11d1-80b4-00c04fd430c8")
+
+// deriveUUID returns the UUID of version 5 for a name, as `reckon bench orders` does.
+func deriveUUID(name []byte) uuid.UUID {
+	sum := sha1.Sum(append(namespaceOID[:], name...))
+	sum[6] = sum[6]&0x0f | 0x50
+	sum[8] = sum[8]&0x3f | 0x80
+	return uuid.UUID(sum[:16])
 }

@@ -16,8 +16,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
@@ -68,7 +68,6 @@ type order struct{ events, quantity int }
 
 func main() {
 	check(json.Unmarshal([]byte(os.Args[1]), &task))
-	uuid.EnableRandPool()
 	var target store
 	if task.Reckon != "" {
 		target = eventStore{must(reckon.Connect(task.Reckon))}
@@ -141,7 +140,7 @@ func nameOrder(number int) string {
 
 func addItem() itemAdded {
 	return itemAdded{
-		CustomerID: uuid.NewString(), ProductID: uuid.NewString(), Quantity: 1 + rand.N(9),
+		CustomerID: uuid.NewV4().String(), ProductID: uuid.NewV4().String(), Quantity: 1 + rand.N(9),
 		UnitPrice: float64(rand.N(50_000)) / 100, Currency: "EUR", Warehouse: fmt.Sprint("W-", rand.N(200)),
 		AddedAt: time.Now().Format(time.RFC3339Nano),
 	}
@@ -232,7 +231,7 @@ func (t table) fill(streams []string, version, count int) {
 }
 
 // createID returns an id of version 7, like those that Reckon's packages create.
-func createID() [16]byte { return must(uuid.NewV7()) }
+func createID() [16]byte { return uuid.NewV7() }
 
 func checkOrder(state order) {
 	if state.events < eventsPerOrder {

@@ -10,8 +10,7 @@ import (
 	"runtime"
 	"strings"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"reckon.dev/reckon.git/node/clients/go/reckon"
 )

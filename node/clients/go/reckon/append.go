@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
@@ -144,7 +144,7 @@ func withIDs(appends []StreamAppend) []StreamAppend {
 		events := slices.Clone(appends[part].Events)
 		for index := range events {
 			if events[index].ID == "" {
-				events[index].ID = uuid.Must(uuid.NewV7()).String()
+				events[index].ID = uuid.NewV7().String()
 			}
 		}
 		appends[part].Events = events
@@ -191,8 +191,7 @@ func mayHaveAppended(err error) bool {
 // rulesOutEarlierAttempts reports whether a refusal also applies to an attempt whose answer was lost. The store
 // recognises a retry before it checks for conflicts, and a stream does not return to a version that it has passed.
 func rulesOutEarlierAttempts(err error) bool {
-	var conflict *WrongExpectedVersionError
-	if errors.As(err, &conflict) {
+	if conflict, ok := errors.AsType[*WrongExpectedVersionError](err); ok {
 		expected, err := strconv.ParseInt(asError(conflict).Values["expected"], 10, 64)
 		return err == nil && expected < conflict.Actual
 	}

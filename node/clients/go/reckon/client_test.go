@@ -133,7 +133,7 @@ func TestRotatedFilesAreReadAgain(t *testing.T) {
 	var handshakes atomic.Int64
 	current := func(*tls.ClientHelloInfo) (*tls.Config, error) {
 		handshakes.Add(1)
-		config := must((&fileCredentials{settings: settings{caFile: "pem", certificateFile: "pem"}}).readTLS())
+		config := must((&fileCredentials{caFile: "pem", certificateFile: "pem"}).readTLS())
 		config.ClientAuth, config.ClientCAs = tls.RequireAndVerifyClientCert, config.RootCAs
 		return config, nil
 	}

@@ -52,7 +52,7 @@ func TestReadDeliversWithoutAllocations(t *testing.T) {
 
 func TestTokenIsReadAfterChangeOrAge(t *testing.T) {
 	t.Chdir(t.TempDir())
-	files := &fileCredentials{settings: settings{tokenFile: "token"}}
+	files := &fileCredentials{tokenFile: "token"}
 	for _, step := range []struct {
 		written         string
 		modifiedS, nowS int64

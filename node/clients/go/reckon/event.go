@@ -4,9 +4,7 @@ import (
 	"cmp"
 	"log/slog"
 	"time"
-
-	"github.com/google/uuid"
-	"google.golang.org/protobuf/proto"
+	"uuid"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
 )
@@ -40,7 +38,7 @@ func MakeEvent(event NewEvent) Event {
 		panic(err)
 	}
 	return Event{&reckonv1.Event{
-		EventId: cmp.Or(event.ID, uuid.NewString()), StreamId: "test", EventType: m.EventType, Tags: m.Tags,
+		EventId: cmp.Or(event.ID, uuid.NewV4().String()), StreamId: "test", EventType: m.EventType, Tags: m.Tags,
 		Data: m.Data, DataContentType: cmp.Or(m.DataContentType, "application/json"),
 		Metadata: m.Metadata, MetadataContentType: cmp.Or(m.MetadataContentType, "application/json"),
 		CausationId: m.CausationId, CorrelationId: m.CorrelationId, ActorId: m.ActorId,
@@ -90,7 +88,7 @@ func (e NewEvent) message(encoder Encoder) (*reckonv1.NewEvent, error) {
 		if e.OccurredAt.Before(earliestTime) || e.OccurredAt.After(latestTime) {
 			return nil, invalidField("OccurredAt", "is %v, but must be within 292,000 years of 1970", e.OccurredAt)
 		}
-		message.OccurredAtUs = proto.Int64(e.OccurredAt.UnixMicro())
+		message.OccurredAtUs = new(e.OccurredAt.UnixMicro())
 	}
 	return message, nil
 }

@@ -132,7 +132,7 @@ func (f *following) checkHistory(ctx context.Context) error {
 	if f.last == (eventIdentity{}) {
 		return nil
 	}
-	probe := following{FollowOptions: FollowOptions{Stream: f.last.stream, From: At(f.last.version)}, client: f.client}
+	probe := following{Stream: f.last.stream, From: At(f.last.version), client: f.client}
 	call, err := open(ctx, markResumed(ctx, new(uint64)), f.client, probe.start)
 	if err != nil {
 		return err

@@ -20,8 +20,7 @@ func main() {
 	placed := reckon.NewEvent{Type: "OrderPlaced", Data: map[string]any{"customer": "ada", "total": 120}}
 	for range 2 {
 		_, err = store.Append(ctx, "orders-1", reckon.NoStream, placed)
-		var conflict *reckon.WrongExpectedVersionError
-		if errors.As(err, &conflict) {
+		if conflict, ok := errors.AsType[*reckon.WrongExpectedVersionError](err); ok {
 			fmt.Println("refused:", conflict.Stream, "is at version", conflict.Actual)
 			continue
 		}
