@@ -53,4 +53,18 @@ jobs:
           # The commits of earlier releases.
           fetch-depth: 0
       - uses: ./.github/actions/tools
+      - uses: actions/setup-java@v5
+        with:
+          distribution: temurin
+          java-version: 25
+      # The older Maven of conda-forge downloads the required one.
+      - name: Install Maven
+        working-directory: /opt
+        run: |
+          version=3.10.3
+          micromamba create --quiet --yes --prefix /opt/older-maven --override-channels --channel conda-forge --no-deps maven
+          older-maven/bin/mvn --quiet --batch-mode dependency:copy \
+            -Dartifact="org.apache.maven:apache-maven:$version:tar.gz:bin" -DoutputDirectory=.
+          tar --extract --file "apache-maven-$version-bin.tar.gz"
+          echo "/opt/apache-maven-$version/bin" >> "$GITHUB_PATH"
       - run: .ci/run ${{ matrix.check }}

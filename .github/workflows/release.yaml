@@ -61,7 +61,13 @@ jobs:
           rustup toolchain install "$rust" --profile minimal --no-self-update
           rustup default "$rust"
           cargo fetch --locked
-      # The runner has Helm, Python and Node.js.
+      - uses: actions/setup-python@v6
+        with:
+          python-version: "3.15"
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
+      # The runner has Helm.
       - name: Make the files
         run: cargo release-files --registry "$REGISTRY_HOST/${GITHUB_REPOSITORY,,}" ${{ matrix.flags }}
       - name: Start the programs and images

@@ -4,12 +4,10 @@ import argparse
 import statistics
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import TypeVar
 
 from stores import Reckon, Report
 
 Measure = Callable[[], Report]
-Side = TypeVar("Side")
 
 
 def alternate(rounds: int, sides: Sequence[Measure]) -> list[list[Report]]:
@@ -71,7 +69,9 @@ def print_latencies(row: str, label: str, sides: Sequence[list[Report]]) -> None
     print(f"{row} p50 {describe(label, *medians)}", flush=True)
 
 
-def print_row(options: argparse.Namespace, row: str, measure: Callable[[Side], Report], sides: Sequence[Side]) -> None:
+def print_row[Side](
+    options: argparse.Namespace, row: str, measure: Callable[[Side], Report], sides: Sequence[Side]
+) -> None:
     """Compares the first side with the second, its baseline."""
     print_rates(row, "baseline=", alternate(options.rounds, [partial(measure, side) for side in sides]))
 

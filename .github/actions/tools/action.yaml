@@ -15,15 +15,20 @@ runs:
         rustup default "$rust"
     - uses: actions/setup-go@v6
       with:
-        go-version: "1.26"
+        go-version: "1.27"
         cache-dependency-path: node/clients/go/go.sum
-    # The oldest version that the TypeScript package supports.
     - uses: actions/setup-node@v6
       with:
-        node-version: 20
-    # Installs MinIO for the tests of backups.
+        node-version: 26
+    # Installs Python, and MinIO for the tests of backups.
     - uses: mamba-org/setup-micromamba@v2
       with:
         micromamba-version: 2.9.0-0
         init-shell: none
         generate-run-shell: false
+    # The builds of setup-python are for Ubuntu.
+    - name: Install Python
+      shell: bash
+      run: |
+        micromamba create --quiet --yes --prefix /opt/python --override-channels --channel conda-forge python=3.15
+        ln --symbolic /opt/python/bin/python3 /usr/local/bin/python3
