@@ -13,6 +13,8 @@ struct Printed<T> {
 
 #[derive(serde::Deserialize)]
 struct OnlySelector {
+    // Without this function, serde would accept a missing field.
+    #[serde(deserialize_with = "serde::Deserialize::deserialize")]
     selector: v1::Selector,
 }
 
