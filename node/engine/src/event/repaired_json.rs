@@ -172,7 +172,7 @@ mod tests {
             let text = format!("{}\"]\"{}", "[".repeat(depth), "]".repeat(depth));
             let is_read = serde_json::from_str::<Value>(&text).is_ok();
             assert_eq!(is_read, depth == NESTING_MAX);
-            let beside = repaired(&format!("{{\"deep\": {}, \"total\": 200}}", text));
+            let beside = repaired(&format!("{{\"deep\": {text}, \"total\": 200}}"));
             assert_eq!(beside["total"], 200, "{depth}");
         }
     }
