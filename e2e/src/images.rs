@@ -408,14 +408,27 @@ impl Programs {
     }
 }
 
-/// The shared libraries of a program, each with its path on this machine and in the image. Both paths are the same.
+/// The shared libraries of a program, each with its path on this machine and in the image.
 fn libraries(program: &Path) -> Result<Vec<(PathBuf, String)>> {
-    let listed = run("ldd", &[&program.to_string_lossy()])?;
-    let paths = listed.lines().filter_map(|line| {
-        let path = line.split_whitespace().find(|word| word.starts_with('/'))?;
-        Some((PathBuf::from(path), path.trim_start_matches('/').to_owned()))
-    });
-    Ok(paths.collect())
+    Ok(place_libraries(&run("ldd", &[&program.to_string_lossy()])?))
+}
+
+/// Reads the output of `ldd`. An image has no `ld.so.cache`, so its loader searches only the standard folders. Therefore
+/// all libraries go beside the C library. The loader itself keeps its path.
+fn place_libraries(listed: &str) -> Vec<(PathBuf, String)> {
+    let find_path =
+        |line: &str| line.split_whitespace().find(|word| word.starts_with('/')).map(PathBuf::from);
+    let libc =
+        listed.lines().find(|line| line.trim_start().starts_with("libc.")).and_then(find_path);
+    let place = |line: &str| {
+        let path = find_path(line)?;
+        let in_image = match (&libc, line.split_once(" => ")) {
+            (Some(libc), Some((name, _))) => libc.with_file_name(name.trim()),
+            _ => path.clone(),
+        };
+        Some((path, in_image.to_string_lossy().trim_start_matches('/').to_owned()))
+    };
+    listed.lines().filter_map(place).collect()
 }
 
 /// The root of the repository.
@@ -430,6 +443,21 @@ mod tests {
 
     fn read(file: &str) -> String {
         std::fs::read_to_string(workspace().join(file)).unwrap()
+    }
+
+    #[test]
+    fn libraries_of_other_folders_go_beside_libc() {
+        let listed = "\tlinux-vdso.so.1 (0x1)\n\tlibgcc_s.so.1 => /own/libgcc_s.so.1 (0x2)\n\
+                      \tlibc.so.6 => /lib/gnu/libc.so.6 (0x3)\n\t/lib64/ld.so.2 (0x4)\n";
+        let expected = [
+            ("/own/libgcc_s.so.1", "lib/gnu/libgcc_s.so.1"),
+            ("/lib/gnu/libc.so.6", "lib/gnu/libc.so.6"),
+            ("/lib64/ld.so.2", "lib64/ld.so.2"),
+        ];
+        assert_eq!(
+            place_libraries(listed),
+            expected.map(|(from, to)| (from.into(), to.to_owned()))
+        );
     }
 
     #[test]
