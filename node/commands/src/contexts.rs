@@ -50,8 +50,7 @@ impl Contexts {
     pub fn read() -> Result<Self, Failure> {
         let Some(path) = file().filter(|path| path.exists()) else { return Ok(Self::default()) };
         let text = File::open(&path).and_then(text::read).map_err(failure_of(&path))?;
-        let options = serde_saphyr::options! { coerce_quoted_scalars: true };
-        let contexts: Option<Self> = serde_saphyr::from_str_with_options(&text, options)
+        let contexts: Option<Self> = serde_saphyr::from_str(&text)
             .map_err(|error| Failure::usage(format!("`{}`: {error}", path.display())))?;
         Ok(contexts.unwrap_or_default())
     }

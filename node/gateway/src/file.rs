@@ -63,7 +63,7 @@ fn read(path: &Path) -> Result<Vec<Entry>, FileError> {
 /// `folder`: the base of relative paths.
 fn parse(text: &str, folder: &Path) -> Result<Vec<Entry>, String> {
     // A snippet would quote a file that was given by mistake, such as a key.
-    let options = serde_saphyr::options! { with_snippet: false, coerce_quoted_scalars: true };
+    let options = serde_saphyr::options! { with_snippet: false };
     let content: Content =
         serde_saphyr::from_str_with_options(text, options).map_err(|error| error.to_string())?;
     let mut names = BTreeSet::new();

@@ -86,9 +86,8 @@ fn read(file: &Path) -> Result<Monitoring, String> {
 
 fn parse(bytes: &[u8]) -> Result<Monitoring, String> {
     let yaml = text::read(bytes).map_err(|error| error.to_string())?;
-    let options = serde_saphyr::options! { coerce_quoted_scalars: true };
     let parsed: Option<Monitoring> =
-        serde_saphyr::from_str_with_options(&yaml, options).map_err(|error| describe(&error))?;
+        serde_saphyr::from_str(&yaml).map_err(|error| describe(&error))?;
     let monitoring = parsed.unwrap_or_default();
     if let Some(level) = &monitoring.log_level {
         logging::filter(level).map_err(|error| format!("logLevel: {error}"))?;

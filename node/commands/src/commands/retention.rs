@@ -229,9 +229,7 @@ fn decode(file: &str, bytes: &[u8]) -> Result<v1::Retention, Failure> {
 
 /// Parses YAML or JSON. The error is a message for the user.
 fn parse(text: &str) -> Result<v1::Retention, String> {
-    let options = serde_saphyr::options! { coerce_quoted_scalars: true };
-    let rules: RetentionFile =
-        serde_saphyr::from_str_with_options(text, options).map_err(|error| error.to_string())?;
+    let rules: RetentionFile = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
     let mut message = v1::Retention {
         schedule: rules.schedule,
         window_ms: milliseconds("window", rules.window.as_deref())?,

@@ -1,47 +1,33 @@
 //! The definition of a subscription as YAML or JSON. `--file` accepts what `get --output json` prints.
 
 use reckon_api::v1;
-use serde::de::DeserializeOwned;
 
 use crate::arguments::time::check_microseconds;
 
 /// A whole subscription, with its state.
 #[derive(serde::Deserialize)]
-struct Printed<T> {
-    definition: T,
-}
-
-#[derive(serde::Deserialize)]
-struct OnlySelector {
-    // Without this function, serde would accept a missing field.
-    #[serde(deserialize_with = "serde::Deserialize::deserialize")]
-    selector: v1::Selector,
+struct Printed {
+    definition: v1::SubscriptionDefinition,
 }
 
 /// Parses YAML or JSON. Missing fields get the store's defaults. The error is a message for the user.
 pub fn parse(text: &str) -> Result<v1::SubscriptionDefinition, String> {
-    let typed = serde_saphyr::options! { strict_booleans: true, coerce_quoted_scalars: true };
-    let definition: v1::SubscriptionDefinition = read(text, &typed)?;
+    // The values of conditions have no declared type. `NO`, `01234` and `12_34` are texts there, as in `--where`.
+    let options = || {
+        serde_saphyr::options! {
+            strict_booleans: true,
+            leading_zero_numbers_as_strings: true,
+            underscored_numbers_as_strings: true,
+        }
+    };
+    let definition = serde_saphyr::from_str_with_options(text, options()).or_else(|error| {
+        let printed = serde_saphyr::from_str_with_options::<Printed>(text, options());
+        printed.map(|printed| printed.definition).map_err(|_no_subscription| error.to_string())
+    })?;
     if definition.selector.is_none() {
         return Err("missing field `selector`".to_owned());
     }
-    // The values of conditions have no declared type. `NO`, `01234` and `12_34` are texts there, as in `--where`. These
-    // options would refuse `1_000` in a field that is a number, so only the selector is read with them.
-    let untyped = serde_saphyr::options! {
-        strict_booleans: true,
-        leading_zero_numbers_as_strings: true,
-        allow_numeric_underscores: false,
-    };
-    let OnlySelector { selector } = read(text, &untyped)?;
-    Ok(v1::SubscriptionDefinition { selector: Some(selector), ..definition })
-}
-
-/// Reads a definition, alone or as a part of a printed subscription.
-fn read<T: DeserializeOwned>(text: &str, options: &serde_saphyr::Options) -> Result<T, String> {
-    serde_saphyr::from_str_with_options(text, options.clone()).or_else(|error| {
-        let printed = serde_saphyr::from_str_with_options::<Printed<T>>(text, options.clone());
-        printed.map(|printed| printed.definition).map_err(|_no_subscription| error.to_string())
-    })
+    Ok(definition)
 }
 
 /// Refuses a start time in seconds or milliseconds. Only for new subscriptions: an update repeats the stored time.
@@ -118,9 +104,20 @@ sink: {url: 'https://billing/', mode: structured, batch_max: 10, headers: {a: b}
     #[test]
     fn codes_are_texts_and_switches_accept_yes() {
         let text = "{name: n, hold_key: yes, selector: {event_pattern: {fields: \
-                    {a: [NO, on, y, 01234, 12_34, 0, 0.5, true]}}}}";
+                    {a: [NO, on, y, 01234, 12_34, 0XFF, 0x0123456789abcdef01, 0, 0.5, true]}}}}";
         let printed = serde_json::to_value(parse(text).unwrap()).unwrap();
-        let expected = serde_json::json!(["NO", "on", "y", "01234", "12_34", 0, 0.5, true]);
+        let expected = serde_json::json!([
+            "NO",
+            "on",
+            "y",
+            "01234",
+            "12_34",
+            "0XFF",
+            "0x0123456789abcdef01",
+            0,
+            0.5,
+            true
+        ]);
         assert_eq!(printed["selector"]["event_pattern"]["fields"]["a"], expected);
         assert_eq!(printed["hold_key"], true);
         assert_eq!(

@@ -162,11 +162,16 @@ impl<'a> Walk<'a> {
     }
 
     fn add_pattern(&mut self, pattern: &'a str) -> Result<(), DefinitionError> {
-        let parsed = Parser::new()
-            .parse(pattern)
-            .map_err(|error| DefinitionError::in_schema(pattern, &error.kind().to_string()))?;
+        let parse = |text: &str| {
+            let parsed = Parser::new().parse(text);
+            parsed.map_err(|error| DefinitionError::in_schema(pattern, &error.kind().to_string()))
+        };
+        parse(pattern)?;
+        // The validator runs a translation, in which a class can end earlier: classes do not nest there.
+        let translated = jsonschema_regex::to_rust_regex(pattern).unwrap_or(pattern.into());
+        let parsed = parse(&translated)?;
         let is_unicode = |part: &Ast| {
-            let text = &pattern[part.span().start.offset..part.span().end.offset];
+            let text = &translated[part.span().start.offset..part.span().end.offset];
             text.contains("\\p") || text.contains("\\P")
         };
         self.shape.patterns.insert(pattern, width(&parsed, &|_| true) as usize);

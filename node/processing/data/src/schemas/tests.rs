@@ -102,12 +102,21 @@ fn small_schemas_with_costly_compilation_are_refused() {
 }
 
 #[test]
+fn patterns_keep_the_meaning_of_earlier_releases() {
+    for (pattern, text) in [("^[^]]+$", "abc"), ("^[])}]+$", "]"), (r"^\bJosé\b$", "José")] {
+        let data = Value::from(text).to_string();
+        assert_eq!(compile(&json!({ "pattern": pattern })).validate(data.as_bytes()), Ok(()));
+    }
+}
+
+#[test]
 fn costly_validation_ends_at_its_limit() {
     let mut branching = chain(8, 2);
     branching["items"] = json!({"minimum": 0});
     for (schema, data) in [
         (branching, Value::from(vec![1; 50_000])),
         (json!({"pattern": "(a|bc){500}d"}), Value::from("a".repeat(200_000))),
+        (json!({"pattern": "[a[](a|bc){500}d]"}), Value::from("a".repeat(200_000))),
     ] {
         let schema = compile(&schema);
         let violation = schema.validate(data.to_string().as_bytes()).unwrap_err();
