@@ -107,6 +107,7 @@ fn patterns_keep_the_meaning_of_earlier_releases() {
         let data = Value::from(text).to_string();
         assert_eq!(compile(&json!({ "pattern": pattern })).validate(data.as_bytes()), Ok(()));
     }
+    assert!(compile(&json!({"pattern": "^.$"})).validate(br#""\r""#).is_err());
 }
 
 #[test]
@@ -116,7 +117,7 @@ fn costly_validation_ends_at_its_limit() {
     for (schema, data) in [
         (branching, Value::from(vec![1; 50_000])),
         (json!({"pattern": "(a|bc){500}d"}), Value::from("a".repeat(200_000))),
-        (json!({"pattern": "[a[](a|bc){500}d]"}), Value::from("a".repeat(200_000))),
+        (json!({"pattern": "[a[](a|bc){500}d]]"}), Value::from("a".repeat(200_000))),
     ] {
         let schema = compile(&schema);
         let violation = schema.validate(data.to_string().as_bytes()).unwrap_err();
