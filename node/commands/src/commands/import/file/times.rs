@@ -1,10 +1,10 @@
 //! Reads the times of a file. A time that could mean two instants is refused.
 
+use jiff::Timestamp;
 use jiff::civil::DateTime;
 use jiff::fmt::strtime::BrokenDownTime;
-use jiff::fmt::temporal::DateTimeParser;
+use jiff::fmt::temporal::{DateTimeParser, Pieces};
 use jiff::tz::TimeZone;
-use jiff::{Timestamp, ZonedDateTime};
 
 use super::fault::{Fault, quoted};
 use super::options::ReadOptions;
@@ -13,43 +13,94 @@ use crate::arguments::time::Moment;
 /// Converts a time to microseconds since 1970 UTC.
 pub fn parse_time(text: &str, options: &ReadOptions) -> Result<i64, Fault> {
     let text = text.trim();
-    let local = match &options.time_format {
+    let (local, own_zone) = match &options.time_format {
         Some(format) => {
-            let unfit = |error| {
+            let unfit = |problem: String| {
                 Fault::Invalid(format!(
-                    "is {}, which does not fit --time-format: {error}",
+                    "is {}, which does not fit --time-format: {problem}",
                     quoted(text)
                 ))
             };
-            let parts = BrokenDownTime::parse(format, text).map_err(unfit)?;
-            if parts.iana_time_zone().is_some() {
-                return Ok(parts.to_zoned_datetime().map_err(unfit)?.timestamp().as_microsecond());
+            match parse_formatted(text, format).map_err(unfit)? {
+                Written::Instant(instant) => return Ok(instant.as_microsecond()),
+                Written::Local(local, zone) => (local, zone),
             }
-            if let Ok(instant) = parts.to_timestamp() {
-                return Ok(instant.as_microsecond());
-            }
-            parts.to_datetime().map_err(unfit)?
         }
         None => match parse_instant(text) {
             Some(time_us) => return Ok(time_us),
-            // The parser of local times would ignore a zone in brackets.
-            None => text
-                .parse()
-                .ok()
-                .filter(|_| !text.contains('['))
-                .ok_or_else(|| unknown_form(text))?,
+            None => parse_local(text).ok_or_else(|| unknown_form(text))?,
         },
     };
-    place_in_zone(local, text, options.time_zone.as_ref())
+    place_in_zone(local, text, own_zone.as_ref().or(options.time_zone.as_ref()))
 }
 
-/// Converts a time that no option affects: a number, or ISO 8601 with a zone.
+enum Written {
+    Instant(Timestamp),
+    /// A time without an offset, and the zone that its text names.
+    Local(DateTime, Option<TimeZone>),
+}
+
+fn parse_formatted(text: &str, format: &str) -> Result<Written, String> {
+    let describe = |error: jiff::Error| error.to_string();
+    let parts = BrokenDownTime::parse(format, text).map_err(describe)?;
+    // `%Y` would read `24` as a year of the first century.
+    if let Some(year) = parts.year().filter(|year| *year < 1000)
+        && !text.contains(&format!("{year:04}"))
+    {
+        return Err(format!("%Y needs four digits, but the year is {year}; %y reads two"));
+    }
+    let zone = parts.iana_time_zone().map(parse_zone).transpose();
+    let zone = zone.map_err(|problem| format!("the zone {problem}"))?;
+    if parts.offset().is_none() && parts.timestamp().is_none() {
+        return Ok(Written::Local(parts.to_datetime().map_err(describe)?, zone));
+    }
+    // This also compares the offset with the zone.
+    Ok(Written::Instant(parts.to_zoned_datetime().map_err(describe)?.timestamp()))
+}
+
+/// Parses ISO 8601 without an offset, and its zone in brackets.
+fn parse_local(text: &str) -> Option<(DateTime, Option<TimeZone>)> {
+    let zone = Pieces::parse(text).ok()?.to_time_zone().ok()?;
+    let is_known = !zone.as_ref().is_some_and(TimeZone::is_unknown);
+    is_known.then_some((text.parse().ok()?, zone))
+}
+
+/// Parses the value of `--time-format`. A format that reads one field twice is refused, because the last value would win.
+pub fn parse_format(format: &str) -> Result<String, String> {
+    let mut read = String::new();
+    for after_percent in format.replace("%%", "").split('%').skip(1) {
+        let Some(specifier) = after_percent.chars().find(char::is_ascii_alphabetic) else {
+            continue;
+        };
+        let fields = match specifier {
+            'Y' | 'y' => "Y",
+            'm' | 'b' | 'B' | 'h' => "m",
+            'd' | 'e' => "d",
+            'H' | 'I' | 'k' | 'l' => "H",
+            'M' => "M",
+            'S' => "S",
+            'F' | 'D' => "Ymd",
+            'R' => "HM",
+            'T' => "HMS",
+            _ => "",
+        };
+        if fields.chars().any(|field| read.contains(field)) {
+            return Err(format!(
+                "%{specifier} reads a part of the time again; %m is the month, and %M the minute"
+            ));
+        }
+        read.push_str(fields);
+    }
+    Ok(format.to_owned())
+}
+
+/// Converts a time that no option affects: a number, or ISO 8601 with an offset.
 fn parse_instant(text: &str) -> Option<i64> {
     let parse = |text: &str| text.parse().ok().map(Timestamp::as_microsecond);
     parse(text).or_else(|| parse_number(text)).or_else(|| match text.rsplit_once(' ') {
         Some((local, "UTC" | "GMT" | "Z")) => parse(&format!("{local}Z")),
         Some((local, offset)) if offset.starts_with(['+', '-']) => parse(&[local, offset].concat()),
-        _ => text.parse().ok().map(|zoned: ZonedDateTime| zoned.timestamp().as_microsecond()),
+        _ => None,
     })
 }
 
@@ -60,7 +111,7 @@ pub fn parse_zone(text: &str) -> Result<TimeZone, String> {
         _ if text.starts_with(['+', '-']) => DateTimeParser::new().parse_time_zone(text),
         _ => TimeZone::get(text),
     };
-    zone.map_err(|_unknown| {
+    zone.ok().filter(|zone| !zone.is_unknown()).ok_or_else(|| {
         "must be UTC, an offset such as +02:00, or a name in the system's database of time zones such as Europe/Berlin"
             .to_owned()
     })
@@ -153,7 +204,37 @@ mod tests {
         check("2024-10-27 02:30:00", Some("Europe/Berlin"), None, "repeat or skip");
         check("2024-03-31 02:30:00", Some("Europe/Berlin"), None, "repeat or skip");
         check("2024-10-27T02:30:00[Mars/Gale]", Some("UTC"), None, "must be a time");
-        assert!(parse_zone("UTC+2").is_err());
+        assert!(parse_zone("UTC+2").is_err() && parse_zone("Etc/Unknown").is_err());
+    }
+
+    #[test]
+    fn zone_in_the_text_needs_one_instant_too() {
+        let named = Some("%F %R %Q");
+        check("2024-07-01 12:00 Europe/Berlin", Some("UTC"), named, "2024-07-01T10:00:00Z");
+        check("2024-07-01 12:00 +0100", None, named, "2024-07-01T11:00:00Z");
+        check("2024-10-27 02:30 Europe/Berlin", None, named, "repeat or skip");
+        check("2024-10-27 02:30 Etc/Unknown", None, named, "the zone must be");
+        check("2024-10-27T02:30[Europe/Berlin]", Some("UTC"), None, "repeat or skip");
+        check("2024-03-31T02:30[Europe/Berlin]", None, None, "repeat or skip");
+        check("2024-10-27T02:30[Etc/Unknown]", Some("UTC"), None, "must be a time");
+        check("2024-10-27T02:30+01:00[Europe/Berlin]", None, None, "2024-10-27T01:30:00Z");
+        let both = Some("%F %R %z %Q");
+        check("2024-10-27 02:30 +0100 Europe/Berlin", None, both, "2024-10-27T01:30:00Z");
+        check("2024-10-27 02:30 +0500 Europe/Berlin", None, both, "does not fit");
+    }
+
+    #[test]
+    fn mistaken_format_is_refused() {
+        check("01/02/24", Some("UTC"), Some("%d/%m/%Y"), "%y reads two");
+        check("01/02/24", Some("UTC"), Some("%d/%m/%y"), "2024-02-01T00:00:00Z");
+        check("01/02/0001", Some("UTC"), Some("%d/%m/%Y"), "0001-02-01T00:00:00Z");
+        check("1704067200.5", None, Some("%s%.f"), "2024-01-01T00:00:00.5Z");
+        for format in ["%d.%m.%Y %H:%m", "%e %b %Y %H:%-m", "%F %H:%m", "%F %T.%S"] {
+            assert!(parse_format(format).is_err(), "{format}");
+        }
+        for format in ["%a, %d %b %Y %T%.3f %:z", "%D %I:%M %p", "%Y%m%d 100%%d"] {
+            assert_eq!(parse_format(format).as_deref(), Ok(format));
+        }
     }
 
     #[test]
