@@ -25,6 +25,7 @@ mod syntax;
 mod table;
 #[cfg(test)]
 mod tests;
+mod time_format;
 mod times;
 mod values;
 mod versions;

@@ -3,7 +3,8 @@
 use jiff::tz::TimeZone;
 
 use super::field::ColumnChoice;
-use super::times::{parse_format, parse_zone};
+use super::time_format::parse_format;
+use super::times::parse_zone;
 
 #[derive(Debug, Clone, Default, clap::Args)]
 #[group(conflicts_with = "from")]

@@ -52,6 +52,9 @@ fn parse_formatted(text: &str, format: &str) -> Result<Written, String> {
     let zone = parts.iana_time_zone().map(parse_zone).transpose();
     let zone = zone.map_err(|problem| format!("the zone {problem}"))?;
     if parts.offset().is_none() && parts.timestamp().is_none() {
+        // A format may have these as plain text.
+        let is_utc = ["Z", "UTC", "GMT"].iter().any(|name| text.ends_with(name));
+        let zone = zone.or(is_utc.then_some(TimeZone::UTC));
         return Ok(Written::Local(parts.to_datetime().map_err(describe)?, zone));
     }
     // This also compares the offset with the zone.
@@ -63,35 +66,6 @@ fn parse_local(text: &str) -> Option<(DateTime, Option<TimeZone>)> {
     let zone = Pieces::parse(text).ok()?.to_time_zone().ok()?;
     let is_known = !zone.as_ref().is_some_and(TimeZone::is_unknown);
     is_known.then_some((text.parse().ok()?, zone))
-}
-
-/// Parses the value of `--time-format`. A format that reads one field twice is refused, because the last value would win.
-pub fn parse_format(format: &str) -> Result<String, String> {
-    let mut read = String::new();
-    for after_percent in format.replace("%%", "").split('%').skip(1) {
-        let Some(specifier) = after_percent.chars().find(char::is_ascii_alphabetic) else {
-            continue;
-        };
-        let fields = match specifier {
-            'Y' | 'y' => "Y",
-            'm' | 'b' | 'B' | 'h' => "m",
-            'd' | 'e' => "d",
-            'H' | 'I' | 'k' | 'l' => "H",
-            'M' => "M",
-            'S' => "S",
-            'F' | 'D' => "Ymd",
-            'R' => "HM",
-            'T' => "HMS",
-            _ => "",
-        };
-        if fields.chars().any(|field| read.contains(field)) {
-            return Err(format!(
-                "%{specifier} reads a part of the time again; %m is the month, and %M the minute"
-            ));
-        }
-        read.push_str(fields);
-    }
-    Ok(format.to_owned())
 }
 
 /// Converts a time that no option affects: a number, or ISO 8601 with an offset.
@@ -224,17 +198,10 @@ mod tests {
     }
 
     #[test]
-    fn mistaken_format_is_refused() {
+    fn year_has_the_digits_of_its_specifier() {
         check("01/02/24", Some("UTC"), Some("%d/%m/%Y"), "%y reads two");
         check("01/02/24", Some("UTC"), Some("%d/%m/%y"), "2024-02-01T00:00:00Z");
         check("01/02/0001", Some("UTC"), Some("%d/%m/%Y"), "0001-02-01T00:00:00Z");
-        check("1704067200.5", None, Some("%s%.f"), "2024-01-01T00:00:00.5Z");
-        for format in ["%d.%m.%Y %H:%m", "%e %b %Y %H:%-m", "%F %H:%m", "%F %T.%S"] {
-            assert!(parse_format(format).is_err(), "{format}");
-        }
-        for format in ["%a, %d %b %Y %T%.3f %:z", "%D %I:%M %p", "%Y%m%d 100%%d"] {
-            assert_eq!(parse_format(format).as_deref(), Ok(format));
-        }
     }
 
     #[test]
@@ -243,6 +210,9 @@ mod tests {
         check("01/02/2024 10:00", None, Some("%d/%m/%Y %H:%M"), "has no time zone");
         check("01/02/2024 10:00", Some("UTC"), Some("%d/%m/%Y %H:%M"), "2024-02-01T10:00:00Z");
         check("01/02/2024 10:00 +0100", None, Some("%m/%d/%Y %H:%M %z"), "2024-01-02T09:00:00Z");
+        check("1704067200.5", None, Some("%s%.f"), "2024-01-01T00:00:00.5Z");
+        check("2024-07-01T12:00Z", Some("+02"), Some("%FT%RZ"), "2024-07-01T12:00:00Z");
+        check("1 Jul 2024 12:00 GMT", None, Some("%e %b %Y %R GMT"), "2024-07-01T12:00:00Z");
         check("2024-01-13", Some("UTC"), Some("%Y-%d-%m"), "does not fit");
         for text in ["45293.375", "infinity", "20240101120000", "-1h", "now"] {
             check(text, Some("UTC"), None, "must be a time");
