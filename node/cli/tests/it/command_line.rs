@@ -61,7 +61,13 @@ fn usage_errors_exit_with_2() {
 
 #[test]
 fn unreachable_store_exits_with_3() {
-    for arguments in [&["read", "s"] as &[&str], &["members"], &["status"]] {
+    for arguments in [
+        &["read", "s"] as &[&str],
+        &["members"],
+        &["status"],
+        &["follow", "--until-caught-up"],
+        &["watch", "--until-caught-up"],
+    ] {
         let (code, _, stderr) =
             ended(reckon().args(arguments).args(["--timeout", "200ms", "-e", &unused_address()]));
         assert_eq!(code, 3, "{arguments:?}: {stderr}");

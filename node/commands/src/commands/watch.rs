@@ -96,7 +96,7 @@ impl Watch {
                         return Ok(());
                     }
                 }
-                Err(error) if error.retryable() => {
+                Err(error) if error.retryable() && !self.until_caught_up => {
                     output.flush()?;
                     print_wait(&error);
                 }

@@ -82,7 +82,8 @@ pub struct Until {
     pub since_us: u64,
 }
 
-/// Prints the events of a follower stream, which may select one `stream`. Waits while the store is unavailable.
+/// Prints the events of a follower stream, which may select one `stream`. Waits while the store is unavailable, unless
+/// it ends when it has caught up: then the timeout of the client applies, as to a read.
 pub(crate) async fn print_until(
     mut following: Following,
     until: Until,
@@ -117,7 +118,7 @@ pub(crate) async fn print_until(
                     return Ok(());
                 }
             }
-            Err(error) if error.retryable() => {
+            Err(error) if error.retryable() && !until.caught_up => {
                 output.flush()?;
                 print_wait(&error);
             }
