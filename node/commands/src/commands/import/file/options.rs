@@ -3,7 +3,7 @@
 use jiff::tz::TimeZone;
 
 use super::field::ColumnChoice;
-use super::time_format::parse_format;
+use super::time_format::TimeFormat;
 use super::times::parse_zone;
 
 #[derive(Debug, Clone, Default, clap::Args)]
@@ -34,8 +34,8 @@ pub struct ReadOptions {
     #[arg(long, value_name = "ZONE", allow_hyphen_values = true, value_parser = parse_zone)]
     pub time_zone: Option<TimeZone>,
     /// The form of times that are not in ISO 8601, as for strftime, such as '%d/%m/%Y %H:%M'.
-    #[arg(long, value_name = "FORMAT", value_parser = parse_format)]
-    pub time_format: Option<String>,
+    #[arg(long, value_name = "FORMAT")]
+    pub time_format: Option<TimeFormat>,
     /// Store the content of data and metadata that are strings with JSON or with the hexadecimal form of bytea.
     #[arg(long)]
     pub decode: bool,

@@ -8,6 +8,7 @@ use jiff::tz::TimeZone;
 
 use super::fault::{Fault, quoted};
 use super::options::ReadOptions;
+use super::time_format::TimeFormat;
 use crate::arguments::time::Moment;
 
 /// Converts a time to microseconds since 1970 UTC.
@@ -40,11 +41,11 @@ enum Written {
     Local(DateTime, Option<TimeZone>),
 }
 
-fn parse_formatted(text: &str, format: &str) -> Result<Written, String> {
+fn parse_formatted(text: &str, format: &TimeFormat) -> Result<Written, String> {
     let describe = |error: jiff::Error| error.to_string();
-    let parts = BrokenDownTime::parse(format, text).map_err(describe)?;
+    let parts = BrokenDownTime::parse(&format.text, text).map_err(describe)?;
     // `%Y` would read `24` as a year of the first century.
-    if let Some(year) = parts.year().filter(|year| *year < 1000)
+    if let Some(year) = parts.year().or_else(|| parts.iso_week_year()).filter(|year| *year < 1000)
         && !text.contains(&format!("{year:04}"))
     {
         return Err(format!("%Y needs four digits, but the year is {year}; %y reads two"));
@@ -52,9 +53,7 @@ fn parse_formatted(text: &str, format: &str) -> Result<Written, String> {
     let zone = parts.iana_time_zone().map(parse_zone).transpose();
     let zone = zone.map_err(|problem| format!("the zone {problem}"))?;
     if parts.offset().is_none() && parts.timestamp().is_none() {
-        // A format may have these as plain text.
-        let is_utc = ["Z", "UTC", "GMT"].iter().any(|name| text.ends_with(name));
-        let zone = zone.or(is_utc.then_some(TimeZone::UTC));
+        let zone = zone.or(format.names_utc.then_some(TimeZone::UTC));
         return Ok(Written::Local(parts.to_datetime().map_err(describe)?, zone));
     }
     // This also compares the offset with the zone.
@@ -141,7 +140,7 @@ mod tests {
     fn check(text: &str, zone: Option<&str>, format: Option<&str>, expect: &str) {
         let options = ReadOptions {
             time_zone: zone.map(|zone| parse_zone(zone).unwrap()),
-            time_format: format.map(str::to_owned),
+            time_format: format.map(|format| format.parse().unwrap()),
             ..ReadOptions::default()
         };
         match parse_time(text, &options) {
@@ -201,6 +200,7 @@ mod tests {
     fn year_has_the_digits_of_its_specifier() {
         check("01/02/24", Some("UTC"), Some("%d/%m/%Y"), "%y reads two");
         check("01/02/24", Some("UTC"), Some("%d/%m/%y"), "2024-02-01T00:00:00Z");
+        check("24-W05-4", Some("UTC"), Some("%G-W%V-%u"), "four digits");
         check("01/02/0001", Some("UTC"), Some("%d/%m/%Y"), "0001-02-01T00:00:00Z");
     }
 
@@ -213,6 +213,8 @@ mod tests {
         check("1704067200.5", None, Some("%s%.f"), "2024-01-01T00:00:00.5Z");
         check("2024-07-01T12:00Z", Some("+02"), Some("%FT%RZ"), "2024-07-01T12:00:00Z");
         check("1 Jul 2024 12:00 GMT", None, Some("%e %b %Y %R GMT"), "2024-07-01T12:00:00Z");
+        let of_date = Some("%a %b %e %T UTC %Y");
+        check("Mon Jul  1 12:00:00 UTC 2024", Some("+02"), of_date, "2024-07-01T12:00:00Z");
         check("2024-01-13", Some("UTC"), Some("%Y-%d-%m"), "does not fit");
         for text in ["45293.375", "infinity", "20240101120000", "-1h", "now"] {
             check(text, Some("UTC"), None, "must be a time");
