@@ -103,4 +103,4 @@ const FREE_MEMORY_HINT: &str =
 
 /// The advice in a refusal because of too little free space.
 const FREE_SPACE_HINT: &str =
-    "retry when more space is free; removals free space, and reads still work";
+    "reads still work; enlarge the disk, or remove events unless that is refused too";

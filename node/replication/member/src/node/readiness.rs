@@ -12,7 +12,8 @@ impl Node {
     pub(crate) async fn wait_until_recovered(&self, member: &Member) {
         match member.recovered().await {
             Ok(()) => self.shared.recovered.store(true, Ordering::SeqCst),
-            Err(error) => tracing::error!(%error, "the state was not recovered"),
+            // Raft has stopped. If it has failed, the node ends with that error.
+            Err(error) => tracing::debug!(%error, "the state was not recovered"),
         }
     }
 

@@ -121,6 +121,7 @@ async fn check_digests(store: Store, offload: Offload, closed: watch::Sender<Opt
 async fn renew_receipt(log: LogStore, offload: Offload, mut applied: watch::Receiver<Applied>) {
     let mut synced = log.receipt_version();
     let mut synced_at = Instant::now();
+    let mut was_failing = false;
     while timeout(limits::RECEIPT_SYNC_INTERVAL, applied.changed()).await.unwrap_or(Ok(())).is_ok()
     {
         let version = log.receipt_version();
@@ -133,14 +134,18 @@ async fn renew_receipt(log: LogStore, offload: Offload, mut applied: watch::Rece
             log.write_receipt()?;
             if is_sync_due { log.sync_receipt() } else { Ok(()) }
         };
-        match offload.run(renew).await {
+        let renewed = offload.run(renew).await;
+        match &renewed {
             Ok(()) if is_sync_due => {
                 synced = version;
                 synced_at = Instant::now();
             }
-            Ok(()) => {}
-            Err(error) => tracing::warn!(%error, "the receipt of the log cannot be written"),
+            Err(error) if !was_failing => {
+                tracing::warn!(%error, "the receipt of the log cannot be written");
+            }
+            Ok(()) | Err(_) => {}
         }
+        was_failing = renewed.is_err();
         tokio::time::sleep(limits::RECEIPT_WRITE_INTERVAL).await;
     }
 }
