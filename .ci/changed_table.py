@@ -19,7 +19,7 @@ OPERATOR = "quick:operator own:operator"
 
 # The longest start of a path decides.
 ROWS = {
-    "node/api/": "quick:api doc:api calls client_calls connections failover",
+    "node/api/": "quick:api doc:api calls client_calls connections failover late_attempts",
     "node/cli/": f"quick:cli {COMMAND_LINE}",
     "node/codegen/": "generated",
     "node/commands/": f"quick:commands {COMMAND_LINE}",
@@ -51,7 +51,7 @@ ROWS = {
     "node/services/kurrentdb/": "quick:kurrentdb kurrentdb",
     "node/services/kurrentdb-api/": "generated quick:kurrentdb-api kurrentdb",
     "node/services/multiplexer/": "quick:multiplexer multiplexer seeds security::tokens",
-    "node/services/requests/": "quick:requests calls failover security::rights three_nodes",
+    "node/services/requests/": "quick:requests calls failover late_attempts security::rights three_nodes",
     "node/services/wire/": "quick:wire calls",
     "node/tests/shared_store/": "quick:node calls",
     "node/tests/simulation/": "quick:node seeds",

@@ -2910,6 +2910,9 @@ pub struct AppendBatchRequest {
     /// The W3C trace context of this append, as in the header `traceparent` of `Append`. Empty: none.
     #[prost(string, tag = "3")]
     pub traceparent: ::prost::alloc::string::String,
+    /// The attempt of this append, as in the header `reckon-attempt` of `Append`. Empty: none.
+    #[prost(string, tag = "4")]
+    pub attempt: ::prost::alloc::string::String,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendBatchResponse {
@@ -3702,6 +3705,10 @@ pub mod streams_client {
     use tonic::codegen::http::Uri;
     /// Appends events, reads them, and deletes or truncates streams. Any node accepts every call; a call that only the
     /// leader can execute is forwarded to it.
+    ///
+    /// A client that retries a call for the leader, also of another service, should number its attempts in the header
+    /// `reckon-attempt`: a random call id of 16 hexadecimal digits, a dash, and a number from 1, such as
+    /// `5f3a9c0e11d2b7a4-2`. If the network delivers an attempt after a later one, it is refused with ATTEMPT_SUPERSEDED.
     #[derive(Debug, Clone)]
     pub struct StreamsClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -4247,6 +4254,10 @@ pub mod streams_server {
     }
     /// Appends events, reads them, and deletes or truncates streams. Any node accepts every call; a call that only the
     /// leader can execute is forwarded to it.
+    ///
+    /// A client that retries a call for the leader, also of another service, should number its attempts in the header
+    /// `reckon-attempt`: a random call id of 16 hexadecimal digits, a dash, and a number from 1, such as
+    /// `5f3a9c0e11d2b7a4-2`. If the network delivers an attempt after a later one, it is refused with ATTEMPT_SUPERSEDED.
     #[derive(Debug)]
     pub struct StreamsServer<T> {
         inner: Arc<T>,
@@ -12386,6 +12397,9 @@ pub struct MultiplexedItem {
     /// Like the header `traceparent`. Empty: none.
     #[prost(string, tag = "4")]
     pub traceparent: ::prost::alloc::string::String,
+    /// For an append: like the header `reckon-attempt`. Empty: none.
+    #[prost(string, tag = "5")]
+    pub attempt: ::prost::alloc::string::String,
     #[prost(oneof = "multiplexed_item::Request", tags = "1, 2")]
     pub request: ::core::option::Option<multiplexed_item::Request>,
 }

@@ -3,6 +3,8 @@
 //! This crate does not depend on the implementation of a node.
 
 #[doc(hidden)]
+pub mod attempt;
+#[doc(hidden)]
 pub mod calls;
 mod checkpoint;
 pub mod client;

@@ -233,6 +233,9 @@ reasons! {
     SelectorChanged = "SELECTOR_CHANGED", FailedPrecondition;
     /// Selected events were removed before the reader of changes got them; set `accept_incomplete`, or start later.
     EventsMissing = "EVENTS_MISSING", FailedPrecondition;
+    /// A later attempt of the call has already arrived, so this one was not executed; `attempt` and `latest` are their
+    /// numbers.
+    AttemptSuperseded = "ATTEMPT_SUPERSEDED", Aborted;
 }
 
 impl Reason {

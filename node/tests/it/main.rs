@@ -20,6 +20,7 @@ mod health;
 mod input_files;
 mod joining;
 mod kurrentdb;
+mod late_attempts;
 mod manual;
 mod memory;
 mod moving;

@@ -69,7 +69,7 @@ async fn run(
     installation: &mut Installation<'_>,
     minutes: usize,
 ) -> Result<Timeline> {
-    let mut writers = Writers::start(installation.clients(SOURCE).await?, fixture.progress);
+    let mut writers = Writers::start(installation.clients(SOURCE).await?);
     let activity = writers.activity();
     let faulty = Box::pin(inject_faults(fixture, installation, &activity, minutes));
     let timeline = writers.during(faulty).await?;

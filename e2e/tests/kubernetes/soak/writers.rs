@@ -1,7 +1,7 @@
 //! The load of the soak: commands, deletions and erasures, and the consumer of the example's subscription.
 //!
 //! A writer repeats each call until it succeeds, so its record has no uncertain outcome. Any error that an application
-//! may not retry ends the soak. One exception is checked at the end: see [`Writer::delete_if_reopened`].
+//! may not retry ends the soak.
 
 use std::{
     collections::BTreeMap,
@@ -15,9 +15,9 @@ use std::{
 
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use reckon_api::{
-    Client, Reason,
+    Client,
     client::{Error, Expect, Fold, FoldError, Settlement},
-    v1::{DeleteRequest, Delivery, GetEventRequest, NewEvent},
+    v1::{DeleteRequest, Delivery, NewEvent},
 };
 use reckon_e2e::{kubernetes::Endpoint, progress::Progress, wait::wait_until, workload::Arrivals};
 use serde_json::json;
@@ -42,9 +42,6 @@ const ORDER: [&str; 5] = ["OrderPlaced", "ItemAdded", "ItemAdded", "ItemAdded", 
 
 /// The fates of consecutive orders.
 const FATES: [Fate; 5] = [Fate::Kept, Fate::Deleted, Fate::Kept, Fate::Erased, Fate::Kept];
-
-/// In a faster order, the client has given up no attempt.
-const SLOW_ORDER: Duration = Duration::from_secs(2);
 
 const CLICKS_PER_ORDER: usize = 2;
 
@@ -79,11 +76,10 @@ struct Writer {
     number: usize,
     clients: watch::Receiver<Arc<Clients>>,
     activity: Activity,
-    progress: Progress,
 }
 
 impl Writers {
-    pub fn start(clients: Clients, progress: Progress) -> Self {
+    pub fn start(clients: Clients) -> Self {
         let mut writers = Self {
             clients: watch::Sender::new(Arc::new(clients)),
             activity: Activity::default(),
@@ -94,7 +90,7 @@ impl Writers {
         };
         for number in 0..WRITERS {
             let clients = writers.clients.subscribe();
-            let writer = Writer { number, clients, activity: writers.activity(), progress };
+            let writer = Writer { number, clients, activity: writers.activity() };
             writers.writing.spawn(writer.run(writers.stop.clone()));
         }
         writers.consuming.spawn(consume(writers.clients.subscribe(), writers.arrivals.clone()));
@@ -178,14 +174,9 @@ impl Writer {
         let mut record = Record::default();
         let clicks_name = format!("clicks-{}", self.number);
         let mut clicks = RecordedStream { events: Vec::new(), fate: Fate::Limited };
-        let mut slowly_deleted = Vec::new();
         for fate in FATES.into_iter().cycle().take_while(|_| !stop.is_cancelled()) {
             let name = format!("orders-{}", Uuid::new_v4());
-            let begun = Instant::now();
             let order = self.write_order(&name, fate).await.with_context(|| name.clone())?;
-            if fate == Fate::Deleted && begun.elapsed() > SLOW_ORDER {
-                slowly_deleted.push((name.clone(), order.events[0].event_id().to_owned()));
-            }
             record.insert(name, order);
             for _ in 0..CLICKS_PER_ORDER {
                 self.append(&clicks_name, &mut clicks, "Clicked").await?;
@@ -193,9 +184,6 @@ impl Writer {
             self.activity.orders[self.number].fetch_add(1, Ordering::Relaxed);
         }
         record.insert(clicks_name, clicks);
-        for (name, first_id) in slowly_deleted {
-            self.delete_if_reopened(&name, first_id).await.with_context(|| name.clone())?;
-        }
         Ok(record)
     }
 
@@ -206,40 +194,18 @@ impl Writer {
             self.append(name, &mut order, event_type).await?;
         }
         if fate == Fate::Deleted {
-            self.delete(name, ORDER.len() as u64 - 1).await?;
+            let expectation = Some(Expect::Version(ORDER.len() as u64 - 1).to_message());
+            let request = &DeleteRequest { stream_id: name.to_owned(), expectation };
+            self.retry(
+                "deletion",
+                |it| async move { Ok(it.direct.delete(request.clone()).await?) },
+            )
+            .await?;
         } else if fate == Fate::Erased {
             self.retry("erasure", |it| async move { Ok(it.direct.erase_stream(name).await?) })
                 .await?;
         }
         Ok(order)
-    }
-
-    async fn delete(&self, name: &str, last_version: u64) -> Result<()> {
-        let expectation = Some(Expect::Version(last_version).to_message());
-        let request = &DeleteRequest { stream_id: name.to_owned(), expectation };
-        let deleted = self
-            .retry("deletion", |it| async move { Ok(it.direct.delete(request.clone()).await?) });
-        deleted.await.map(drop)
-    }
-
-    /// A cut network can deliver a given-up attempt of the first append after the deletion. The stream then meets its
-    /// expectation again, and the store no longer knows its id. Any other difference stays, and fails the comparison.
-    async fn delete_if_reopened(&self, name: &str, event_id: String) -> Result<()> {
-        let request = &GetEventRequest { event_id, ..GetEventRequest::default() };
-        let found = self.retry("read", |it| async move {
-            match it.direct.get_event(request.clone()).await {
-                Err(error) if error.reason() == Some(Reason::EventNotFound) => Ok(None),
-                answer => Ok(Some(answer?)),
-            }
-        });
-        let Some(event) = found.await? else { return Ok(()) };
-        let version = ORDER.len() as u64;
-        ensure!(
-            event.stream_id == name && event.version == version,
-            "a deletion has left {event:?}"
-        );
-        self.progress.print(format_args!("a late attempt of its first append has reopened {name}"));
-        self.delete(name, version).await
     }
 
     /// The first half of a command. The state must have each acknowledged event.

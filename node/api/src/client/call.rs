@@ -1,20 +1,21 @@
 //! One call: sequential attempts until an answer, a permanent refusal or the deadline.
 
-use std::sync::atomic::{AtomicU32, Ordering::Relaxed};
 use std::time::Duration;
 
-use futures::FutureExt as _;
 use futures::future::BoxFuture;
+use futures::{FutureExt as _, TryFutureExt as _};
 use tokio::time::Instant;
 use tonic::metadata::MetadataValue;
 use tonic::{Code, Request, Response, Status};
 
+use super::attempts::Attempts;
 use super::backoff::Backoff;
 use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
 use super::telling::Telling;
 use super::{Client, Options, Shared};
+use crate::attempt::Attempt;
 use crate::calls::unary::{EncodedCall, UnaryRequest};
 use crate::connect::limits::transfer_time;
 use crate::erased::{Erased, ErasedCall, erase_call};
@@ -58,17 +59,14 @@ impl Client {
         message: M,
     ) -> Result<(M::Answer, u32), Error> {
         let call = encode(message);
-        let attempts = AtomicU32::new(0);
-        let attempt = |target: Target, timeout| {
-            attempts.fetch_add(1, Relaxed);
-            let call = call.clone();
-            async move {
-                within(&target.address, timeout, call.send(target.channel, timed((), timeout)))
-                    .await
-            }
+        let attempt = |target: Target, attempt, timeout| {
+            let answer = call.clone().send(target.channel, numbered(attempt, timeout));
+            async move { within(&target.address, timeout, answer).await }
         };
-        let answer = self.until_answered_each(self.shared.options.deadline, attempt).await?;
-        Ok((answer.restore(), attempts.into_inner()))
+        let attempts = self.attempts_of(&call);
+        let counted = self.until_answered_counting(attempts, self.shared.options.deadline, attempt);
+        let (answer, attempts) = counted.await?;
+        Ok((answer.restore(), attempts))
     }
 
     /// Like [`Client::call_long`], but the default deadline does not end an attempt. The node ends work that does not
@@ -122,22 +120,24 @@ impl Client {
             }
             AttemptTimeout::Long | AttemptTimeout::WhileAdvancing => options.deadline,
         };
-        Box::pin(self.until_answered_each(attempt_timeout, move |target, timeout| {
+        let attempts = self.attempts_of(&call);
+        self.send_numbered(attempts, attempt_timeout, move |target, attempt, timeout| {
             let call = call.clone();
             async move {
                 let began = Instant::now();
                 if let (Some(multiplexer), Some(item)) = (&self.multiplexer, call.as_item())
-                    && let Some(result) = multiplexer.exchange(&target, item, timeout).await?
+                    && let Some(result) =
+                        multiplexer.exchange(&target, item, Some(attempt), timeout).await?
                 {
                     return call
                         .decode(result)
                         .map_err(|it| Error::of_status(&target.address, &it));
                 }
                 let timeout = timeout.saturating_sub(began.elapsed());
-                within(&target.address, timeout, call.send(target.channel, timed((), timeout)))
-                    .await
+                let answer = call.send(target.channel, numbered(attempt, timeout));
+                within(&target.address, timeout, answer).await
             }
-        }))
+        })
     }
 
     pub(super) fn send_with_timeouts<'a>(
@@ -145,24 +145,55 @@ impl Client {
         attempt_timeout: Duration,
         send: &'a ErasedCall<'_, NodeChannel>,
     ) -> BoxFuture<'a, Result<Erased, Error>> {
-        Box::pin(self.until_answered_each(attempt_timeout, move |target, timeout| {
-            let answer = send(target.channel, timed((), timeout));
+        self.send_numbered(Attempts::new(), attempt_timeout, move |target, attempt, timeout| {
+            let answer = send(target.channel, numbered(attempt, timeout));
             async move { within(&target.address, timeout, answer).await }
-        }))
+        })
     }
 
     fn send_while_advancing(&self, call: EncodedCall) -> BoxFuture<'_, Result<Erased, Error>> {
-        Box::pin(self.until_answered(move |target, timeout| {
+        let attempts = self.attempts_of(&call);
+        let attempt_timeout = self.shared.options.attempt_timeout;
+        self.send_numbered(attempts, attempt_timeout, move |target, attempt, timeout| {
             let call = call.clone();
+            let mut request = Request::new(());
+            attempt.add_to(request.metadata_mut());
             async move {
                 if let Some(token) = &target.channel.token {
                     // Pings do not cover a source of tokens that hangs. The call reports its errors.
                     within(&target.address, timeout, token.header().map(Ok)).await.map(drop)?;
                 }
-                let answer = call.send(target.channel, Request::new(())).await;
+                let answer = call.send(target.channel, request).await;
                 answer.map_err(|it| Error::of_status(&target.address, &it))
             }
-        }))
+        })
+    }
+
+    fn attempts_of(&self, call: &EncodedCall) -> Attempts {
+        self.shared.unanswered.begin(call.path(), call.request())
+    }
+
+    fn send_numbered<'a, A: Future<Output = Result<Erased, Error>> + Send + 'a>(
+        &'a self,
+        attempts: Attempts,
+        attempt_timeout: Duration,
+        send: impl Fn(Target, Attempt, Duration) -> A + Send + Sync + 'a,
+    ) -> BoxFuture<'a, Result<Erased, Error>> {
+        let counted = self.until_answered_counting(attempts, attempt_timeout, send);
+        Box::pin(counted.map_ok(|(answer, _attempts)| answer))
+    }
+
+    /// Like [`Self::until_answered_each`], with a number for each attempt. Also returns their count.
+    async fn until_answered_counting<A: Future<Output = Result<Erased, Error>>>(
+        &self,
+        mut attempts: Attempts,
+        attempt_timeout: Duration,
+        send: impl Fn(Target, Attempt, Duration) -> A,
+    ) -> Result<(Erased, u32), Error> {
+        let attempt = |target, timeout| send(target, attempts.begin_next(), timeout);
+        let answer = self.until_answered_each(attempt_timeout, attempt).await;
+        attempts.finish(&answer);
+        Ok((answer?, attempts.count()))
     }
 
     /// Runs `attempt` on one endpoint after the other. `attempt` receives the endpoint and its timeout.
@@ -301,6 +332,13 @@ pub(super) use calls;
 pub(super) fn timed<M>(message: M, timeout: Duration) -> Request<M> {
     let mut request = Request::new(message);
     request.set_timeout(timeout);
+    request
+}
+
+/// Creates the request of an attempt, which the store refuses if it arrives after a later one.
+fn numbered(attempt: Attempt, timeout: Duration) -> Request<()> {
+    let mut request = timed((), timeout);
+    attempt.add_to(request.metadata_mut());
     request
 }
 

@@ -14,6 +14,7 @@ mod aggregates;
 mod append;
 mod appender;
 mod archives;
+mod attempts;
 mod backoff;
 mod backups;
 mod breaker;
@@ -79,6 +80,7 @@ pub use watch::{Watched, Watching};
 
 use std::sync::Arc;
 
+use attempts::UnansweredCalls;
 use decide::Comparisons;
 use endpoints::Endpoints;
 use multiplexer::Multiplexer;
@@ -111,6 +113,7 @@ struct Shared {
     endpoints: Arc<Endpoints>,
     notices: Notices,
     comparisons: Comparisons,
+    unanswered: UnansweredCalls,
 }
 
 impl Client {
@@ -154,6 +157,7 @@ impl Client {
             endpoints,
             notices: Notices::default(),
             comparisons: Comparisons::default(),
+            unanswered: UnansweredCalls::default(),
         };
         Ok(Self { shared: Arc::new(shared), multiplexer })
     }

@@ -385,7 +385,7 @@ impl Readable for v1::ReadRequest {
     ) -> Result<Option<WholeRead<Self::Header>>, Error> {
         let Some(multiplexer) = &client.multiplexer else { return Ok(None) };
         let item = multiplexed_item::Request::Read(self.encode_to_vec().into());
-        let Some(result) = multiplexer.exchange(target, item, timeout).await? else {
+        let Some(result) = multiplexer.exchange(target, item, None, timeout).await? else {
             return Ok(None);
         };
         let mut read = v1::ShortRead::decode(result)

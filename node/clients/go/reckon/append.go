@@ -82,11 +82,11 @@ func (c *Client) AppendMany(ctx context.Context, appends []StreamAppend, conditi
 	}
 	var appended *Appended
 	isUnknown := false
-	err = c.retry(ctx, func(timeout time.Duration) (err error) {
+	err = c.retryNumbered(ctx, request, func(attempt string, timeout time.Duration) (err error) {
 		isSent := true
 		began := time.Now()
-		if appended, err = c.appendAsItem(ctx, encoded, timeout); err == errNeedsOwnCall {
-			appended, isSent, err = c.appendAsCall(ctx, request, timeout-time.Since(began))
+		if appended, err = c.appendAsItem(ctx, encoded, attempt, timeout); err == errNeedsOwnCall {
+			appended, isSent, err = c.appendAsCall(markAttempt(ctx, attempt), request, timeout-time.Since(began))
 		}
 		isUnknown = isUnknown || err != nil && isSent && mayHaveAppended(convertStatus(err))
 		return err
@@ -97,8 +97,8 @@ func (c *Client) AppendMany(ctx context.Context, appends []StreamAppend, conditi
 	return appended, err
 }
 
-func (c *Client) appendAsItem(ctx context.Context, request []byte, timeout time.Duration) (*Appended, error) {
-	item := &reckonv1.MultiplexedItem{Request: &reckonv1.MultiplexedItem_Append{Append: request}}
+func (c *Client) appendAsItem(ctx context.Context, request []byte, attempt string, timeout time.Duration) (*Appended, error) {
+	item := &reckonv1.MultiplexedItem{Request: &reckonv1.MultiplexedItem_Append{Append: request}, Attempt: attempt}
 	result, err := c.multiplexer.exchange(ctx, item, timeout)
 	if err != nil {
 		return nil, err

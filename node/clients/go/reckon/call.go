@@ -26,8 +26,8 @@ func Call[Request, Response any](
 	ctx context.Context, c *Client,
 	method func(context.Context, Request, ...grpc.CallOption) (Response, error), request Request,
 ) (response Response, err error) {
-	err = c.retry(ctx, func(timeout time.Duration) (err error) {
-		attempt, cancel := context.WithTimeout(ctx, timeout)
+	err = c.retryNumbered(ctx, request, func(number string, timeout time.Duration) (err error) {
+		attempt, cancel := context.WithTimeout(markAttempt(ctx, number), timeout)
 		defer cancel()
 		response, err = method(attempt, request)
 		return err

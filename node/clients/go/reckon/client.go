@@ -36,6 +36,7 @@ type Client struct {
 	subscriptions  reckonv1.SubscriptionsClient
 	changes        reckonv1.ChangesClient
 	recent         *recentFolds
+	unanswered     boundedMap[requestKey, attemptCounter]
 	// multiplexer is nil if each request has its own call.
 	multiplexer *multiplexer
 

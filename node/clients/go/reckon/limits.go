@@ -90,6 +90,9 @@ const (
 	extendDefault      = 10 * time.Minute
 	batchEventsDefault = 100
 
+	// The repetition of this many calls without an answer continues the numbers of their attempts.
+	unansweredCallsRemembered = 10_000
+
 	// An equal warning is repeated after this time, or after this many other ones.
 	warningInterval    = time.Minute
 	warningsRemembered = 1000

@@ -18,12 +18,19 @@ import (
 
 // multiplexed returns a client with a confirmed call, which continues with onItem. Single calls get the steps.
 func multiplexed(t *testing.T, onItem step, steps ...step) *Client {
-	confirm := func(call grpc.ServerStream) error {
-		_ = exchange[reckonv1.MultiplexRequest, reckonv1.MultiplexResponse](t, nil, ">", "")(call)
+	return confirmed(t, func(call grpc.ServerStream) error {
 		if err := call.RecvMsg(&reckonv1.MultiplexRequest{}); err != nil {
 			return err
 		}
 		return onItem(call)
+	}, steps...)
+}
+
+// confirmed is like multiplexed, but the call continues with rest before its first item.
+func confirmed(t *testing.T, rest step, steps ...step) *Client {
+	confirm := func(call grpc.ServerStream) error {
+		_ = exchange[reckonv1.MultiplexRequest, reckonv1.MultiplexResponse](t, nil, ">", "")(call)
+		return rest(call)
 	}
 	client := scripted(t, append([]step{confirm}, steps...)...)
 	for range multiplexRequestsMin {

@@ -98,6 +98,24 @@ func (m *boundedMap[K, V]) get(key K) V {
 	return m.older[key]
 }
 
+func (m *boundedMap[K, V]) isEmpty() bool {
+	m.lock.Lock()
+	defer m.lock.Unlock()
+	return len(m.newer)+len(m.older) == 0
+}
+
+// take removes an entry, and returns it.
+func (m *boundedMap[K, V]) take(key K) (value V, isFound bool) {
+	m.lock.Lock()
+	defer m.lock.Unlock()
+	if value, isFound = m.newer[key]; !isFound {
+		value, isFound = m.older[key]
+	}
+	delete(m.newer, key)
+	delete(m.older, key)
+	return value, isFound
+}
+
 func (m *boundedMap[K, V]) set(key K, value V, generationSize int) {
 	m.lock.Lock()
 	defer m.lock.Unlock()

@@ -78,7 +78,9 @@ type MultiplexedItem struct {
 	// Like the header `grpc-timeout`, in milliseconds. 0: the server's default.
 	TimeoutMs uint32 `protobuf:"varint,3,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	// Like the header `traceparent`. Empty: none.
-	Traceparent   string `protobuf:"bytes,4,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	Traceparent string `protobuf:"bytes,4,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	// For an append: like the header `reckon-attempt`. Empty: none.
+	Attempt       string `protobuf:"bytes,5,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -148,6 +150,13 @@ func (x *MultiplexedItem) GetTimeoutMs() uint32 {
 func (x *MultiplexedItem) GetTraceparent() string {
 	if x != nil {
 		return x.Traceparent
+	}
+	return ""
+}
+
+func (x *MultiplexedItem) GetAttempt() string {
+	if x != nil {
+		return x.Attempt
 	}
 	return ""
 }
@@ -399,13 +408,14 @@ const file_reckon_v1_multiplexer_proto_rawDesc = "" +
 	"\n" +
 	"\x1breckon/v1/multiplexer.proto\x12\treckon.v1\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\"D\n" +
 	"\x10MultiplexRequest\x120\n" +
-	"\x05items\x18\x01 \x03(\v2\x1a.reckon.v1.MultiplexedItemR\x05items\"\x8d\x01\n" +
+	"\x05items\x18\x01 \x03(\v2\x1a.reckon.v1.MultiplexedItemR\x05items\"\xa7\x01\n" +
 	"\x0fMultiplexedItem\x12\x18\n" +
 	"\x06append\x18\x01 \x01(\fH\x00R\x06append\x12\x14\n" +
 	"\x04read\x18\x02 \x01(\fH\x00R\x04read\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x03 \x01(\rR\ttimeoutMs\x12 \n" +
-	"\vtraceparent\x18\x04 \x01(\tR\vtraceparentB\t\n" +
+	"\vtraceparent\x18\x04 \x01(\tR\vtraceparent\x12\x18\n" +
+	"\aattempt\x18\x05 \x01(\tR\aattemptB\t\n" +
 	"\arequest\"\xb7\x01\n" +
 	"\x11MultiplexResponse\x126\n" +
 	"\aanswers\x18\x01 \x03(\v2\x1c.reckon.v1.MultiplexedAnswerR\aanswers\x12\x16\n" +

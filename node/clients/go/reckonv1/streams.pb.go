@@ -320,7 +320,9 @@ type AppendBatchRequest struct {
 	// How long this append may take, in milliseconds. 0: the server's default.
 	TimeoutMs uint32 `protobuf:"varint,2,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	// The W3C trace context of this append, as in the header `traceparent` of `Append`. Empty: none.
-	Traceparent   string `protobuf:"bytes,3,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	Traceparent string `protobuf:"bytes,3,opt,name=traceparent,proto3" json:"traceparent,omitempty"`
+	// The attempt of this append, as in the header `reckon-attempt` of `Append`. Empty: none.
+	Attempt       string `protobuf:"bytes,4,opt,name=attempt,proto3" json:"attempt,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -372,6 +374,13 @@ func (x *AppendBatchRequest) GetTimeoutMs() uint32 {
 func (x *AppendBatchRequest) GetTraceparent() string {
 	if x != nil {
 		return x.Traceparent
+	}
+	return ""
+}
+
+func (x *AppendBatchRequest) GetAttempt() string {
+	if x != nil {
+		return x.Attempt
 	}
 	return ""
 }
@@ -3805,12 +3814,13 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\rfrom_position\x18\x03 \x01(\x04H\x00R\ffromPosition\x88\x01\x01\x12.\n" +
 	"\x0eafter_position\x18\x02 \x01(\x04B\x02\x18\x01H\x01R\rafterPosition\x88\x01\x01B\x10\n" +
 	"\x0e_from_positionB\x11\n" +
-	"\x0f_after_position\"\x87\x01\n" +
+	"\x0f_after_position\"\xa1\x01\n" +
 	"\x12AppendBatchRequest\x120\n" +
 	"\x06append\x18\x01 \x01(\v2\x18.reckon.v1.AppendRequestR\x06append\x12\x1d\n" +
 	"\n" +
 	"timeout_ms\x18\x02 \x01(\rR\ttimeoutMs\x12 \n" +
-	"\vtraceparent\x18\x03 \x01(\tR\vtraceparent\"\x9f\x01\n" +
+	"\vtraceparent\x18\x03 \x01(\tR\vtraceparent\x12\x18\n" +
+	"\aattempt\x18\x04 \x01(\tR\aattempt\"\x9f\x01\n" +
 	"\x13AppendBatchResponse\x127\n" +
 	"\bappended\x18\x01 \x01(\v2\x19.reckon.v1.AppendResponseH\x00R\bappended\x12,\n" +
 	"\x06failed\x18\x02 \x01(\v2\x12.reckon.v1.FailureH\x00R\x06failed\x12\x16\n" +

@@ -43,6 +43,10 @@ const (
 //
 // Appends events, reads them, and deletes or truncates streams. Any node accepts every call; a call that only the
 // leader can execute is forwarded to it.
+//
+// A client that retries a call for the leader, also of another service, should number its attempts in the header
+// `reckon-attempt`: a random call id of 16 hexadecimal digits, a dash, and a number from 1, such as
+// `5f3a9c0e11d2b7a4-2`. If the network delivers an attempt after a later one, it is refused with ATTEMPT_SUPERSEDED.
 type StreamsClient interface {
 	// Appends events to one or more streams atomically. A success answer means that a majority of the voters have the
 	// events on stable storage. After DEADLINE_EXCEEDED the outcome is unknown: retry with the same event ids.
@@ -302,6 +306,10 @@ type Streams_WatchClient = grpc.ServerStreamingClient[WatchResponse]
 //
 // Appends events, reads them, and deletes or truncates streams. Any node accepts every call; a call that only the
 // leader can execute is forwarded to it.
+//
+// A client that retries a call for the leader, also of another service, should number its attempts in the header
+// `reckon-attempt`: a random call id of 16 hexadecimal digits, a dash, and a number from 1, such as
+// `5f3a9c0e11d2b7a4-2`. If the network delivers an attempt after a later one, it is refused with ATTEMPT_SUPERSEDED.
 type StreamsServer interface {
 	// Appends events to one or more streams atomically. A success answer means that a majority of the voters have the
 	// events on stable storage. After DEADLINE_EXCEEDED the outcome is unknown: retry with the same event ids.

@@ -40,10 +40,12 @@ class Script:
 
     def __init__(self, *answers):
         self.answers, self.requests, self.sent, self.time_s, self.open_calls = list(answers), [], [], 0, 0
+        self.attempts = []
         self.store = reckon.connect("reckon://127.0.0.1")
         self.store._operations = Operations(self, 10)
 
-    async def call(self, request, timeout_s):
+    async def call(self, request, timeout_s, attempt=""):
+        self.attempts.append(attempt)
         self.requests.append(deepcopy(request))
         return await self.receive(timeout_s)
 
@@ -95,6 +97,21 @@ def test_late_refusal_doubles_the_timeout():
     script = Slow()
     script.store.append("s", [NewEvent("T")], expect=0)
     assert len(script.requests) == 2
+
+
+@pytest.mark.parametrize(("error", "raised"), [(BROKEN, reckon.OutcomeUnknownError), (KeyError(), KeyError)])
+def test_repeated_append_continues_the_numbers(error, raised):
+    script = Script(error)
+    events = [NewEvent("T", id=UUID(int=1))]
+    with pytest.raises(raised):
+        script.store.append("s", events, expect=0)
+    script.answers = [APPENDED]
+    script.store.append("s", events, expect=0)
+    call_id = script.attempts[0].removesuffix("-1")
+    assert script.attempts[-1] == f"{call_id}-{len(script.attempts)}"
+
+    script.store.append("s", events, expect=0)
+    assert script.attempts[-1].endswith("-1")
 
 
 def test_retries_send_the_same_event_id():

@@ -1,6 +1,7 @@
 """The multiplexed call of both transports, against a server that fails where a test says."""
 
 import asyncio
+import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -24,8 +25,10 @@ class Node(streams_pb2_grpc.StreamsServicer, multiplexer_pb2_grpc.MultiplexerSer
     def __init__(self):
         self.on_item, self.has_item, self.denies_later = None, False, False
         self.is_refused = threading.Event()
+        self.attempts = []
 
     def Append(self, request, context):
+        self.attempts.append(dict(context.invocation_metadata())["reckon-attempt"])
         if self.has_item and self.denies_later:
             deny(context)
         return AppendResponse(streams=[{}], last_position=2 if self.has_item else 1)
@@ -36,6 +39,7 @@ class Node(streams_pb2_grpc.StreamsServicer, multiplexer_pb2_grpc.MultiplexerSer
             context.abort(grpc.StatusCode.UNIMPLEMENTED, "")
         for request in requests:
             if request.items:
+                self.attempts.append(request.items[0].attempt)
                 self.has_item = True
                 yield from self.on_item(context)
                 return
@@ -94,6 +98,15 @@ def append_item(store, node):
 def test_lost_item_is_retried_alone(store, node, on_item):
     node.on_item = on_item
     assert append_item(store, node) == 2
+
+
+def test_each_call_numbers_its_attempts(store, node):
+    node.on_item = lambda _: []
+    append_item(store, node)
+    *first_attempts, retry = node.attempts
+    assert all(re.fullmatch("[0-9a-f]{16}-1", attempt) for attempt in first_attempts)
+    assert len(set(first_attempts)) == len(first_attempts) > 1
+    assert retry == first_attempts[-1].replace("-1", "-2")
 
 
 def test_broken_call_leaves_the_outcome_unknown(store, node):

@@ -5,7 +5,7 @@ import { AppendConditionFailedError, OutcomeUnknownError, WrongExpectedVersionEr
 import { dateOf, encodeEvent, type EventBody, type NewEvent } from "./event.js";
 import * as v1 from "./gen/v1.js";
 import { timeLeftMs } from "./multiplexer.js";
-import { retry } from "./retry.js";
+import { retryNumbered } from "./retry.js";
 import { encodeQuery, type Query } from "./selection.js";
 import { hadNoEffect } from "./status.js";
 
@@ -86,12 +86,13 @@ export async function appendMany(
   });
   const eventIds = appends.flatMap(({ events }) => events.map((event) => event.eventId));
   let uncertain = false;
-  const { streams, firstPosition, lastPosition, epochUs } = await retry(connection, { signal }, (timeoutMs) =>
-    attemptAppend(connection, request, { signal, timeoutMs }).catch((error: unknown) => {
+  const appending = retryNumbered(connection, v1.AppendRequestSchema, request, signal, (options) =>
+    attemptAppend(connection, request, options).catch((error: unknown) => {
       uncertain ||= signal?.aborted === true || !hadNoEffect(error);
       throw error;
     }),
-  ).catch((error: unknown) => {
+  );
+  const { streams, firstPosition, lastPosition, epochUs } = await appending.catch((error: unknown) => {
     throw uncertain && !excludesEarlierAttempts(error) ? new OutcomeUnknownError(eventIds, error) : error;
   });
   const versions = new Map(streams.map((stream) => [stream.streamId, stream.lastVersion]));
@@ -101,7 +102,7 @@ export async function appendMany(
 async function attemptAppend(
   connection: Connection,
   request: Uint8Array,
-  options: Abortable & { timeoutMs: number },
+  options: Abortable & { timeoutMs: number; attempt: string },
 ): Promise<v1.AppendResponse> {
   const began = performance.now();
   const result = await connection.multiplexer.exchange("append", request, options);

@@ -8,6 +8,7 @@ import {
   type MessageShape,
 } from "@bufbuild/protobuf";
 import * as grpc from "@grpc/grpc-js";
+import { UnansweredCalls } from "./attempts.js";
 import { encode } from "./check.js";
 import { Credentials } from "./credentials.js";
 import { describe, InvalidArgumentError, ReckonError, UnavailableError } from "./errors.js";
@@ -38,6 +39,8 @@ export interface Abortable {
 export interface AttemptOptions extends Abortable {
   /** The deadline of the whole call. The node receives it too. */
   timeoutMs?: number | undefined;
+  /** A result of `Attempts.beginNext`. */
+  attempt?: string;
   /** The call continues a broken read. */
   resumed?: boolean;
   /** The position at which that read began. The store reports the deletions since. */
@@ -78,6 +81,7 @@ const LEADER_HEADER = "reckon-leader";
 /** Sends all calls to one node of the URL. It changes to the leader, and to the next node after a failure. */
 export class Connection {
   readonly slots = new Slots();
+  readonly unanswered = new UnansweredCalls();
   readonly multiplexer: Multiplexer = new Multiplexer(this);
   readonly #credentials: Credentials;
   readonly #cancels = new Set<(error: unknown) => void>();
@@ -111,13 +115,14 @@ export class Connection {
   start<I extends DescMessage, O extends DescMessage>(
     method: Method<I, O>,
     request: Uint8Array | undefined,
-    { signal, timeoutMs, resumed, beganAt = 0n }: AttemptOptions,
+    { signal, timeoutMs, attempt, resumed, beganAt = 0n }: AttemptOptions,
     via?: Channel,
   ): Call<I, O> {
     signal?.throwIfAborted();
     // grpc-js ends a connection whose ping waits behind data. So a long upload gets its own, with only its deadline.
     const isLongUpload = (request?.length ?? 0) > PINGED_REQUEST_BYTES_MAX && (timeoutMs ?? 0) > KEEPALIVE_TIMEOUT_MS;
     const { shared, channel, headers } = this.#prepare(isLongUpload, via);
+    if (attempt) headers.set("reckon-attempt", attempt);
     if (resumed) headers.set("reckon-resumed", String(beganAt));
     const stream = channel.client.makeBidiStreamRequest(
       `/${method.parent.typeName}/${method.name}`,

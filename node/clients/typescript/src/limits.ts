@@ -93,7 +93,9 @@ export const FOLDS_REMEMBERED = 2000;
 /** It knows `snapshot.restore` of this many streams. Each function can keep other objects alive. */
 export const CONVERSIONS_REMEMBERED = 128;
 export const VERIFIED_SNAPSHOTS_REMEMBERED = 10_000;
-/** Each of these three may grow by this factor before its oldest entries are removed. */
+/** The repetition of this many calls without an answer continues the numbers of their attempts. */
+export const UNANSWERED_CALLS_REMEMBERED = 10_000;
+/** Each of these four may grow by this factor before its oldest entries are removed. */
 export const REMEMBERED_EXCESS_FACTOR = 1.125;
 /** An equal warning is repeated after this time, or after this many other ones. */
 export const WARNING_INTERVAL_MS = 60_000;

@@ -26,7 +26,7 @@ export class Multiplexer {
   exchange(
     kind: "append" | "read",
     request: Uint8Array,
-    { signal, timeoutMs }: AttemptOptions & { timeoutMs: number },
+    { signal, timeoutMs, attempt = "" }: AttemptOptions & { timeoutMs: number },
   ): Promise<Uint8Array | undefined> | undefined {
     if (!this.#connection.url.multiplex || request.length > ITEM_BYTES_MAX || signal?.aborted) return undefined;
     if (this.#schedule.countRequest(performance.now())) void this.#scope.runInAsyncScope(() => this.#run());
@@ -57,6 +57,7 @@ export class Multiplexer {
         request: { case: kind, value: request },
         timeoutMs: Math.ceil(timeoutMs),
         traceparent,
+        attempt,
       };
       call.submit(item, { resolve: succeed, reject: fail });
     });

@@ -1,12 +1,8 @@
 // What a client remembers of its latest decisions.
 
+import { BoundedMap } from "./bounded-map.js";
 import type { Connection } from "./connection.js";
-import {
-  CONVERSIONS_REMEMBERED,
-  FOLDS_REMEMBERED,
-  REMEMBERED_EXCESS_FACTOR,
-  VERIFIED_SNAPSHOTS_REMEMBERED,
-} from "./limits.js";
+import { CONVERSIONS_REMEMBERED, FOLDS_REMEMBERED, VERIFIED_SNAPSHOTS_REMEMBERED } from "./limits.js";
 import { ALL_TYPES, UNRECORDED, type Revisions } from "./revisions.js";
 
 export class RecentFolds {
@@ -54,23 +50,4 @@ function merge(earlier: Revisions, later: Revisions): Revisions {
   for (const [type, revision] of later)
     merged.set(type, !merged.has(type) || merged.get(type) === revision ? revision : null);
   return merged;
-}
-
-/** Keeps at least the entries that were set last. */
-class BoundedMap<V> extends Map<string, V> {
-  constructor(private readonly sizeKept: number) {
-    super();
-  }
-
-  override set(key: string, value: V): this {
-    this.delete(key);
-    // The search for the oldest entry passes all deleted ones, so one search must remove many.
-    if (this.size >= this.sizeKept * REMEMBERED_EXCESS_FACTOR) {
-      for (const oldest of this.keys()) {
-        if (this.size < this.sizeKept) break;
-        this.delete(oldest);
-      }
-    }
-    return super.set(key, value);
-  }
 }

@@ -4,7 +4,7 @@ import { setTimeout } from "node:timers/promises";
 import type { DescMessage, MessageInitShape, MessageShape } from "@bufbuild/protobuf";
 import { encode } from "./check.js";
 import type { Abortable, AttemptOptions, Call, Connection, Method } from "./connection.js";
-import { UnavailableError, type ReckonError } from "./errors.js";
+import { ReckonError, UnavailableError } from "./errors.js";
 import { ATTEMPT_MS_FIRST, BACKOFF_MS_FIRST, BACKOFF_MS_MAX } from "./limits.js";
 import { isTransient } from "./status.js";
 
@@ -74,7 +74,24 @@ export async function ask<I extends DescMessage, O extends DescMessage>(
   signal: AbortSignal | undefined,
 ): Promise<MessageShape<O>> {
   const bytes = encode(method.input, request);
-  return retry(connection, { signal }, (timeoutMs) => connection.unary(method, bytes, { signal, timeoutMs }));
+  return retryNumbered(connection, method.input, bytes, signal, (options) => connection.unary(method, bytes, options));
+}
+
+/** Like `retry`, with a number for each attempt of an encoded request. */
+export function retryNumbered<T>(
+  connection: Connection,
+  { typeName }: DescMessage,
+  request: Uint8Array,
+  signal: AbortSignal | undefined,
+  send: (options: Abortable & { timeoutMs: number; attempt: string }) => Promise<T>,
+): Promise<T> {
+  const attempts = connection.unanswered.begin(typeName, request);
+  const sendNext = (timeoutMs: number) => send({ signal, timeoutMs, attempt: attempts.beginNext() });
+  return retry(connection, { signal }, sendNext).catch((error: unknown) => {
+    const isAnswer = error instanceof ReckonError && !error.retryable;
+    if (!isAnswer) connection.unanswered.add(typeName, request, attempts);
+    throw error;
+  });
 }
 
 /** Opens a streaming call with retries, and waits for its first answer. */

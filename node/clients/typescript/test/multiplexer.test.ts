@@ -7,7 +7,7 @@ import { status, type ServerDuplexStream, type StatusObject } from "@grpc/grpc-j
 import * as v1 from "../src/gen/v1.js";
 import { connect, OutcomeUnknownError, PermissionDeniedError, type Client } from "../src/index.js";
 import { MultiplexSchedule } from "../src/multiplex-schedule.js";
-import { refusal, scripted } from "./scripted.js";
+import { BROKEN, refusal, scripted } from "./scripted.js";
 
 type Stream = ServerDuplexStream<v1.MultiplexRequest, MessageInitShape<typeof v1.MultiplexResponseSchema>>;
 
@@ -15,10 +15,10 @@ const DENIED = refusal(status.PERMISSION_DENIED, "INSUFFICIENT_PERMISSIONS");
 
 const appendOne = (store: Client) => store.append("s", [{ type: "T" }], { expect: "any" });
 
-/** Appends until one append is an item. Returns its outcome; the single calls from then on get `later`. */
+/** Appends until one append is an item. Returns its position and all attempts. Later single calls get `later`. */
 async function appendItem(t: TestContext, onItem: (stream: Stream) => void, later?: StatusObject) {
   const node = { hasItem: false };
-  const { store, server } = await scripted(t, v1.Streams.method.append, [
+  const { store, server, attempts } = await scripted(t, v1.Streams.method.append, [
     (stream) => {
       if (node.hasItem && later) stream.emit("error", later);
       else stream.write({ lastPosition: node.hasItem ? 2n : 1n }, () => stream.end());
@@ -27,6 +27,7 @@ async function appendItem(t: TestContext, onItem: (stream: Stream) => void, late
   const serve = (stream: Stream) =>
     stream.on("data", ({ items }: v1.MultiplexRequest) => {
       node.hasItem ||= items.length > 0;
+      attempts.push(...items.map((item) => item.attempt));
       if (items.length > 0) onItem(stream);
       else stream.write({});
     });
@@ -39,12 +40,12 @@ async function appendItem(t: TestContext, onItem: (stream: Stream) => void, late
   );
   for (;;) {
     const { lastPosition } = await appendOne(store);
-    if (node.hasItem) return lastPosition;
+    if (node.hasItem) return { lastPosition, attempts };
   }
 }
 
 test("broken call leaves the outcome unknown", async (t) => {
-  assert.equal(await appendItem(t, (stream) => stream.end()), 2n);
+  assert.equal((await appendItem(t, (stream) => stream.end())).lastPosition, 2n);
   await assert.rejects(
     appendItem(t, (stream) => stream.emit("error", DENIED), DENIED),
     OutcomeUnknownError,
@@ -60,7 +61,32 @@ test("declined item has had no effect", async (t) => {
 });
 
 test("unanswered item is retried alone", async (t) => {
-  assert.equal(await appendItem(t, () => undefined), 2n);
+  assert.equal((await appendItem(t, () => undefined)).lastPosition, 2n);
+});
+
+test("each append numbers its attempts", async (t) => {
+  const { attempts } = await appendItem(t, (stream) => stream.end());
+  const retry = attempts.pop();
+  for (const attempt of attempts) assert.match(attempt, /^[0-9a-f]{16}-1$/);
+  assert.equal(new Set(attempts).size, attempts.length);
+  assert.equal(retry, attempts.at(-1)?.replace("-1", "-2"));
+});
+
+test("deletion numbers its attempts", async (t) => {
+  const { store, attempts } = await scripted(t, v1.Streams.method.delete, [{ error: BROKEN }, { answers: [{}] }]);
+  await store.deleteStream("s", { expect: "any" });
+  const callId = attempts[0]?.slice(0, 16) ?? "";
+  assert.deepEqual(attempts, [`${callId}-1`, `${callId}-2`]);
+});
+
+test("repeated call continues the numbers", async (t) => {
+  const { store, attempts } = await scripted(t, v1.Streams.method.delete, [() => first.abort(), { answers: [{}] }]);
+  const first = new AbortController();
+  await assert.rejects(store.deleteStream("s", { expect: "any", signal: first.signal }));
+  await store.deleteStream("s", { expect: "any" });
+  await store.deleteStream("s", { expect: "any" });
+  assert.equal(attempts[1], attempts[0]?.replace("-1", "-2"));
+  assert.match(attempts[2] ?? "", /-1$/);
 });
 
 test("older node gets single calls", async (t) => {

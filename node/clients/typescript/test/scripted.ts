@@ -29,11 +29,13 @@ export async function scripted<I extends DescMessage, O extends DescMessage>(
 ) {
   const requests: MessageShape<I>[] = [];
   const resumed: string[] = [];
+  const attempts: string[] = [];
   const serve = (stream: Stream<I, O>) =>
     stream.once("data", (request: MessageShape<I>) => {
       const script = scripts[requests.length] ?? scripts.at(-1) ?? {};
       requests.push(request);
       resumed.push(stream.metadata.get("reckon-resumed").join());
+      attempts.push(stream.metadata.get("reckon-attempt").join());
       if (typeof script === "function") {
         script(stream);
         return;
@@ -59,7 +61,7 @@ export async function scripted<I extends DescMessage, O extends DescMessage>(
     store.close();
     server.forceShutdown();
   });
-  return { store, server, url, requests, resumed };
+  return { store, server, url, requests, resumed, attempts };
 }
 
 export function refusal(code: status, reason: string, values: Record<string, string> = {}): StatusObject {

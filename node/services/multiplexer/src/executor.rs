@@ -12,7 +12,7 @@ use reckon_base::limits;
 use reckon_requests::decide::Arrival;
 use reckon_requests::guard::{Demand, Permit};
 use reckon_requests::wire::Dialect;
-use reckon_requests::{deadline, traced};
+use reckon_requests::{deadline, traced, wire};
 use tokio::time::Instant;
 use tonic::Status;
 
@@ -69,7 +69,7 @@ impl ItemExecutor {
         let deadline = self.deadline(item.timeout_ms);
         // Boxed, so that an item takes only the memory of its own method.
         let executed = match method {
-            APPEND => Box::pin(self.append(bytes, deadline, trace)).await,
+            APPEND => Box::pin(self.append(bytes, deadline, trace, &item.attempt)).await,
             _ => Box::pin(self.read(bytes, deadline)).await,
         };
         let outcome = executed.unwrap_or_else(Outcome::Failed);
@@ -88,9 +88,11 @@ impl ItemExecutor {
         bytes: Bytes,
         deadline: Instant,
         trace: Option<TraceParent>,
+        attempt: &str,
     ) -> Result<Outcome, Status> {
         let request = admit(bytes, self.append_permit.as_ref())?;
-        let arrival = Arrival { forwarded: false, deadline, trace };
+        let attempt = wire::attempt("attempt", attempt)?;
+        let arrival = Arrival { forwarded: false, deadline, trace, attempt };
         let appended = self.service.streams.append_one(request, arrival, Dialect::Reckon).await?;
         Ok(Outcome::Appended(appended.encode_to_vec().into()))
     }

@@ -4,6 +4,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
+use reckon_api::attempt::Attempt;
 use reckon_api::erased::Erased;
 use reckon_api::{Reason, v1};
 use reckon_base::metrics::{Metrics, ReadConsistency, ReadKind, ReadObserved};
@@ -17,10 +19,11 @@ use tokio::time::Instant;
 use tonic::{Request, Status};
 
 use crate::deadline::StepDeadline;
-use crate::decide::Arrival;
+use crate::decide::{Arrival, attempt_of};
 use crate::in_flight::InFlight;
 use crate::pipeline::Options;
 use crate::refusals::OrStatus as _;
+use crate::retried::RetriedCalls;
 use crate::{consistency, deadline, wire};
 
 /// Admits client requests. All services of a node share it, and so the limits of concurrent requests.
@@ -31,6 +34,7 @@ pub struct Admission {
     request_timeout: Duration,
     appends: InFlight,
     reads: InFlight,
+    retried: Mutex<RetriedCalls>,
 }
 
 impl Admission {
@@ -41,6 +45,7 @@ impl Admission {
             request_timeout: options.request_timeout,
             appends: InFlight::new("limits.appends_in_flight_max", options.appends_in_flight_max),
             reads: InFlight::new("limits.reads_in_flight_max", options.reads_in_flight_max),
+            retried: Mutex::default(),
         }
     }
 
@@ -101,8 +106,21 @@ impl Admission {
         StepDeadline::of(request.metadata(), self.request_timeout)
     }
 
+    /// Ignores the attempt of the call.
     pub fn arrival<T>(&self, request: &Request<T>) -> Arrival {
         Arrival::of(request.metadata(), self.request_timeout)
+    }
+
+    /// Admits a call that may change the store, after [`Self::check_attempt`].
+    pub fn admit_change<T>(&self, request: &Request<T>) -> Result<Arrival, Status> {
+        let attempt = attempt_of(request.metadata())?;
+        self.check_attempt(attempt)?;
+        Ok(Arrival { attempt, ..self.arrival(request) })
+    }
+
+    /// Refuses an attempt if this node has seen a later one of the same call.
+    pub fn check_attempt(&self, attempt: Option<Attempt>) -> Result<(), Status> {
+        attempt.map_or(Ok(()), |attempt| self.retried.lock().admit(attempt))
     }
 
     /// Compiles a filter on another thread, because this can take long.

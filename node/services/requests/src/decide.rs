@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures::future::BoxFuture;
+use reckon_api::attempt::{ATTEMPT_HEADER, Attempt};
 use reckon_api::calls::unary::UnaryRequest;
 use reckon_api::trace::{TRACE_HEADER, TraceParent};
 use reckon_api::{Reason, v1};
@@ -30,17 +31,31 @@ pub struct Arrival {
     pub deadline: Instant,
     /// Forwarded with the request, and stored beside the events of an append.
     pub trace: Option<TraceParent>,
+    /// Forwarded with the request, because only the leader sees all attempts of a call.
+    pub attempt: Option<Attempt>,
 }
 
 impl Arrival {
+    /// A request that this node may forward, without a trace context or an attempt.
+    pub const fn until(deadline: Instant) -> Self {
+        Self { forwarded: false, deadline, trace: None, attempt: None }
+    }
+
     /// `timeout` applies to a request without a deadline.
     pub fn of(metadata: &MetadataMap, timeout: Duration) -> Self {
         Self {
             forwarded: was_forwarded(metadata),
             deadline: crate::deadline::of(metadata, timeout),
             trace: metadata.get(TRACE_HEADER).and_then(|it| TraceParent::of_header(it.as_bytes())),
+            attempt: None,
         }
     }
+}
+
+/// The attempt that the headers of a call name.
+pub fn attempt_of(metadata: &MetadataMap) -> Result<Option<Attempt>, Status> {
+    let Some(header) = metadata.get(ATTEMPT_HEADER) else { return Ok(None) };
+    wire::attempt(ATTEMPT_HEADER, &String::from_utf8_lossy(header.as_bytes()))
 }
 
 /// A request and its encoded command.
@@ -130,6 +145,8 @@ impl Executor {
                 return Ok(response);
             }
             crate::admission::check_activated(&member)?;
+            // A retry may have arrived during an election.
+            self.admission.check_attempt(arrival.attempt)?;
             let decided = self.propose_command(&member, &command, check, effect, deadline).await;
             if decided.as_ref().is_err_and(is_not_leader) && Instant::now() < deadline {
                 // The command was certainly not executed, so it can be sent to the new leader.

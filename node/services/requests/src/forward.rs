@@ -208,7 +208,7 @@ impl Forwarder {
     async fn try_send(
         &self,
         leader: Leader,
-        Arrival { deadline, trace, .. }: Arrival,
+        Arrival { deadline, trace, attempt, .. }: Arrival,
         lost: Reason,
         call: &ErasedCall<'_, Channel>,
     ) -> Result<Result<Erased, Status>, Unsent> {
@@ -216,6 +216,9 @@ impl Forwarder {
         mark_forwarded(&mut request);
         if let Some(Ok(value)) = trace.map(|context| context.to_string().parse()) {
             request.metadata_mut().insert(TRACE_HEADER, value);
+        }
+        if let Some(attempt) = attempt {
+            attempt.add_to(request.metadata_mut());
         }
         request.set_timeout(deadline.saturating_duration_since(Instant::now()));
         let answering = call(leader.channel.clone(), request);

@@ -83,7 +83,7 @@ impl Router {
         M: UnaryRequest + Clone,
         H: Future<Output = Result<M::Answer, Status>> + Send,
     {
-        let arrival = self.admission.arrival(&request);
+        let arrival = self.admission.admit_change(&request)?;
         let message = &request.into_inner();
         let here = &here;
         let execute = move |leading| -> ErasedAnswer<'_> {
@@ -110,6 +110,8 @@ impl Router {
                 if let Some(answer) = route.forward_erased(Reason::OutcomeUnknown, forward).await? {
                     return Ok(answer);
                 }
+                // A retry may have arrived during an election.
+                self.admission.check_attempt(arrival.attempt)?;
                 let answering =
                     async { execute(Leading::confirm(&member, arrival.deadline).await?).await };
                 let refused = match answering.await {

@@ -25,6 +25,7 @@ pub mod level;
 pub mod pipeline;
 pub mod prepare;
 pub mod refusals;
+mod retried;
 pub mod revocations;
 pub mod routes;
 pub mod silence;

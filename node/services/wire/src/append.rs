@@ -5,6 +5,7 @@ use std::borrow::Cow;
 use std::collections::HashSet;
 
 use bytes::Bytes;
+use reckon_api::attempt::{Attempt, InvalidAttempt};
 use reckon_api::trace::{InvalidTraceParent, TraceParent};
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
@@ -170,6 +171,12 @@ pub fn batch_trace(traceparent: &str) -> Result<Option<TraceParent>, Status> {
     parsed.map_err(|why: InvalidTraceParent| {
         invalid_field("traceparent", traceparent, &why.to_string())
     })
+}
+
+/// The attempt in a header or field. `None`: the text is empty.
+pub fn attempt(field: &str, text: &str) -> Result<Option<Attempt>, Status> {
+    let parsed = Some(text).filter(|text| !text.is_empty()).map(str::parse).transpose();
+    parsed.map_err(|why: InvalidAttempt| invalid_field(field, text, &why.to_string()))
 }
 
 /// The refusal of an empty `AppendBatch` message.

@@ -29,7 +29,7 @@ pub use aggregate::{
     removed_without_snapshot, snapshot_not_aggregatable,
 };
 pub use answer::{append_response, event, list_response, notice, outcome_mismatch, stream_info};
-pub use append::{Dialect, append_command, batch_trace, no_append};
+pub use append::{Dialect, append_command, attempt, batch_trace, no_append};
 pub use archive::{
     archive, archive_not_found, archive_page_token, check_archive_deletion, check_archive_target,
 };

@@ -142,9 +142,8 @@ async fn sidecar_hides_the_leader_and_names_its_failure() {
     assert_eq!((appended.unwrap().is_some(), call.leader.as_str()), (true, ""));
     let mut streams = v1::streams_client::StreamsClient::new(channel);
     let request = v1::AppendBatchRequest {
-        traceparent: String::new(),
         append: Some(append("orders", &Uuid::now_v7().to_string(), "{}")),
-        timeout_ms: 0,
+        ..Default::default()
     };
     let mut answers =
         streams.append_batch(futures::stream::iter([request])).await.unwrap().into_inner();

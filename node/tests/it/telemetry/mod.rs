@@ -61,7 +61,7 @@ async fn first_context_survives_retries_encryption_and_seals() {
     assert_eq!(contexts(&store.nodes[0]).await, expected);
 
     let (append, traceparent) = (Some(new_append("orders")), "00-zz".to_owned());
-    let invalid = v1::AppendBatchRequest { append, traceparent, timeout_ms: 0 };
+    let invalid = v1::AppendBatchRequest { append, traceparent, ..Default::default() };
     let answers = store.nodes[0].streams().append_batch(tokio_stream::once(invalid)).await;
     let answer = format!("{:?}", answers.unwrap().into_inner().message().await.unwrap());
     assert!(

@@ -6,6 +6,8 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
+use crate::calls::unary::APPEND_PATH;
+use crate::client::attempts::{Attempts, UnansweredCalls};
 use crate::client::backoff::Backoff;
 use crate::client::call::late_from;
 use crate::client::error::Error;
@@ -24,6 +26,8 @@ pub(super) struct EncodedRequest {
     timeout_ms: u32,
     #[prost(string, tag = "3")]
     traceparent: String,
+    #[prost(string, tag = "4")]
+    attempt: String,
 }
 
 /// An append and the channel for its answer.
@@ -32,7 +36,7 @@ pub(super) struct Job {
     request: Bytes,
     trace: Option<TraceParent>,
     deadline: Instant,
-    attempts: u32,
+    attempts: Attempts,
     /// Doubles with each attempt that runs out of time.
     timeout_factor: u32,
     /// From when the running attempt is out of time.
@@ -46,16 +50,18 @@ pub(super) struct Job {
 impl Job {
     pub fn new(
         request: &v1::AppendRequest,
+        unanswered: &UnansweredCalls,
         deadline: Instant,
         answer: oneshot::Sender<Result<v1::AppendResponse, Error>>,
     ) -> Self {
-        let request = prost::Message::encode_to_vec(request).into();
+        let request = Bytes::from(prost::Message::encode_to_vec(request));
+        let attempts = unanswered.begin(APPEND_PATH, request.clone());
         let telling = Telling::default();
         Self {
             request,
             trace: TraceParent::current(),
             deadline,
-            attempts: 0,
+            attempts,
             timeout_factor: 1,
             late_at: None,
             backoff: None,
@@ -86,16 +92,17 @@ impl Job {
     /// Returns the message for the next attempt, with the attempt's timeout.
     pub fn next_request(&mut self, now: Instant, timeout: Duration) -> EncodedRequest {
         self.late_at = Some(late_from(now, timeout));
-        self.attempts += 1;
         EncodedRequest {
             append: self.request.clone(),
             // 0 would select the server's default.
             timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1),
             traceparent: self.trace.map_or_default(|context| context.to_string()),
+            attempt: self.attempts.begin_next().to_string(),
         }
     }
 
     pub fn finish(&mut self, answer: Result<v1::AppendResponse, Error>) {
+        self.attempts.finish(&answer);
         if let Some(waiting) = self.answer.take() {
             // The caller may have dropped the future.
             let _ = waiting.send(answer);
@@ -132,7 +139,7 @@ impl Job {
         }
         let reported = self.telling.record(endpoint, error, self.deadline <= Instant::now());
         if self.deadline <= next {
-            let (attempts, last) = (self.attempts, Box::new(reported.clone()));
+            let (attempts, last) = (self.attempts.count(), Box::new(reported.clone()));
             self.finish(Err(Error::GaveUp { deadline: options.deadline, attempts, last }));
         }
     }
@@ -151,6 +158,7 @@ mod tests {
         let error = Error::Protocol { message: String::new() };
         let mut job = Job::new(
             &v1::AppendRequest::default(),
+            &UnansweredCalls::default(),
             Instant::now() + options.deadline,
             oneshot::channel().0,
         );
@@ -168,10 +176,14 @@ mod tests {
         let append = v1::StreamAppend { stream_id: "s".to_owned(), events, ..Default::default() };
         let request = v1::AppendRequest { appends: vec![append], condition: None };
         let (answer, _answered) = oneshot::channel();
-        let mut job = Job::new(&request, Instant::now(), answer);
-        let sent = job.next_request(Instant::now(), Duration::from_millis(70)).encode_to_vec();
-        let plain =
-            v1::AppendBatchRequest { append: Some(request), timeout_ms: 70, ..Default::default() };
-        assert_eq!(v1::AppendBatchRequest::decode(&*sent).unwrap(), plain);
+        let mut job = Job::new(&request, &UnansweredCalls::default(), Instant::now(), answer);
+        let sent = job.next_request(Instant::now(), Duration::from_millis(70));
+        let plain = v1::AppendBatchRequest {
+            append: Some(request),
+            timeout_ms: 70,
+            attempt: sent.attempt.clone(),
+            ..Default::default()
+        };
+        assert_eq!(v1::AppendBatchRequest::decode(&*sent.encode_to_vec()).unwrap(), plain);
     }
 }

@@ -62,7 +62,7 @@ impl Appender {
         let (answer, answered) = oneshot::channel();
         let lane = self.turn.fetch_add(1, Ordering::Relaxed) % LANES;
         let ended = || Error::Protocol { message: "the appender's task has ended".to_owned() };
-        let job = Job::new(&request, deadline, answer);
+        let job = Job::new(&request, &self.client.shared.unanswered, deadline, answer);
         // The job has a copy. After the wait, this memory would no longer be in the processor's cache.
         drop(request);
         self.lanes[lane].send(job).await.map_err(|_closed| ended())?;

@@ -19,6 +19,7 @@ use self::schedule::Schedule;
 use super::call::within;
 use super::endpoints::Target;
 use super::error::Error;
+use crate::attempt::Attempt;
 use crate::connect::limits::ANSWER_BYTES_MAX;
 use crate::trace::TraceParent;
 use crate::v1::multiplexer_client::MultiplexerClient;
@@ -61,6 +62,7 @@ impl Multiplexer {
         &self,
         target: &Target,
         request: Request,
+        attempt: Option<Attempt>,
         timeout: Duration,
     ) -> Result<Option<Bytes>, Error> {
         let (Request::Append(bytes) | Request::Read(bytes)) = &request;
@@ -72,6 +74,7 @@ impl Multiplexer {
             request: Some(request),
             timeout_ms: u32::try_from(timeout.as_millis()).unwrap_or(u32::MAX).max(1),
             traceparent: TraceParent::current().map_or_default(|it| it.to_string()),
+            attempt: attempt.map_or_default(|it| it.to_string()),
         };
         let Some(answered) = lock(&items).submit(item) else { return Ok(None) };
         let ended =

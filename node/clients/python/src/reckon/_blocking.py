@@ -160,10 +160,12 @@ class Client:
 
 
 class _Transport(Channels[grpc.Channel]):
-    async def call_on(self, lease: Lease[grpc.Channel], request: Message, timeout_s: float) -> tuple[Any, Any]:
+    async def call_on(
+        self, lease: Lease[grpc.Channel], request: Message, timeout_s: float, headers: Headers = ()
+    ) -> tuple[Any, Any]:
         self.close_obsolete()
         try:
-            answer, call = lease.bind(request).with_call(request, timeout=timeout_s)
+            answer, call = lease.bind(request).with_call(request, timeout=timeout_s, metadata=headers)
         except grpc.RpcError as status:
             raise lease.record_failure(status) from None
         return answer, call.initial_metadata() or ()

@@ -25,6 +25,7 @@ from .v1.streams_pb2 import AppendRequest, AppendResponse, CheckExpressionReques
 
 # The client address of the leader, in the answer to a forwarded append.
 _LEADER_HEADER = "reckon-leader"
+_ATTEMPT_HEADER = "reckon-attempt"
 _OPTIONS: dict[str, int | str] = {
     "grpc.max_receive_message_length": limits.MESSAGE_BYTES_MAX,
     "grpc.keepalive_time_ms": limits.KEEP_ALIVE_INTERVAL_MS,
@@ -68,15 +69,16 @@ class Channels[C](ABC):
                 self._connections.append(self._current)
             return Lease(self._current)
 
-    async def call(self, request: Message, timeout_s: float) -> Any:
+    async def call(self, request: Message, timeout_s: float, attempt: str = "") -> Any:
         if self._url.multiplex and isinstance(request, AppendRequest):
             began_s = time.monotonic()
-            result = await self.multiplexer.exchange(request, timeout_s)
+            result = await self.multiplexer.exchange(request, timeout_s, attempt)
             if result is not None:
                 return AppendResponse.FromString(result)
             timeout_s = max(timeout_s - (time.monotonic() - began_s), 0)
+        request_headers = ((_ATTEMPT_HEADER, attempt),) if attempt else ()
         with self.lease() as lease:
-            answer, headers = await self.call_on(lease, request, timeout_s)
+            answer, headers = await self.call_on(lease, request, timeout_s, request_headers)
         for name, value in headers:
             if name == _LEADER_HEADER:
                 self.follow_leader(value)
@@ -100,7 +102,9 @@ class Channels[C](ABC):
         return self.open_mailbox()
 
     @abstractmethod
-    async def call_on(self, lease: Lease[C], request: Message, timeout_s: float) -> tuple[Any, Iterable[Any]]:
+    async def call_on(
+        self, lease: Lease[C], request: Message, timeout_s: float, headers: Headers = ()
+    ) -> tuple[Any, Iterable[Any]]:
         """Makes a unary call, and returns its answer and headers."""
 
     @abstractmethod

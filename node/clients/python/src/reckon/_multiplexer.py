@@ -69,7 +69,7 @@ class Multiplexer:
             items.close()
         return list(workers.values())
 
-    async def exchange(self, request: AppendRequest | ReadRequest, timeout_s: float) -> bytes | None:
+    async def exchange(self, request: AppendRequest | ReadRequest, timeout_s: float, attempt: str = "") -> bytes | None:
         """Makes one attempt of a request, and returns its encoded result. None: it needs a single call."""
         if request.ByteSize() > limits.ITEM_BYTES_MAX or not (call := self._find_call()):
             return None
@@ -83,6 +83,7 @@ class Multiplexer:
             item.read = request.SerializeToString()
         else:
             item.append = request.SerializeToString()
+            item.attempt = attempt
         reply: Mailbox[Answer] = self._transport.open_reply()
         if not call.items.submit(item, reply):
             return None

@@ -64,10 +64,12 @@ class Client(Operations):
 
 
 class _Transport(Channels[grpc.aio.Channel]):
-    async def call_on(self, lease: Lease[grpc.aio.Channel], request: Message, timeout_s: float) -> tuple[Any, Any]:
+    async def call_on(
+        self, lease: Lease[grpc.aio.Channel], request: Message, timeout_s: float, headers: Headers = ()
+    ) -> tuple[Any, Any]:
         await self.close_unused()
         try:
-            call = lease.bind(request)(request, timeout=timeout_s)
+            call = lease.bind(request)(request, timeout=timeout_s, metadata=headers)
             return await call, await call.initial_metadata()
         except grpc.RpcError as status:
             raise lease.record_failure(status) from None

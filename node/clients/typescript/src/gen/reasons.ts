@@ -83,4 +83,5 @@ export const RETRY_HELPS = {
   HISTORY_CHANGED: false,
   SELECTOR_CHANGED: false,
   EVENTS_MISSING: false,
+  ATTEMPT_SUPERSEDED: false,
 };

@@ -60,6 +60,8 @@ pub const GATHERING_SAMPLE_INTERVAL: Duration = Duration::from_millis(10);
 pub const GATHERED_MIN: usize = 4;
 /// They wait for at most this size. A larger group saves little more.
 pub const GATHERED_MAX: usize = 32;
+/// Retried calls whose earlier attempts a node refuses. They take less than 3 MiB.
+pub const RETRIED_CALLS_MAX: usize = 50_000;
 /// Single appends that a follower forwards in one call.
 pub const RELAYED_APPENDS_MAX: usize = 64;
 /// Bytes of an append that waits for others, or is forwarded with them. Beside a larger one, a call costs little.

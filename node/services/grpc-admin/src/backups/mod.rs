@@ -145,7 +145,7 @@ impl BackupsService {
             ));
         }
         let deadline = Instant::now() + limits::BACKUP_SEAL_TIMEOUT;
-        let arrival = Arrival { forwarded: false, deadline, trace: None };
+        let arrival = Arrival::until(deadline);
         let route = Route::without_retries(&self.forwarder, member, arrival);
         let request = v1::CheckpointRequest { wait: false };
         let seal = if let Some(response) = route.forward(&request, Reason::NotReady).await? {

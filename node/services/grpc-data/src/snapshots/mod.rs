@@ -47,7 +47,7 @@ impl SnapshotsService {
         &self,
         request: Request<v1::SaveSnapshotRequest>,
     ) -> Result<v1::SaveSnapshotResponse, Status> {
-        let arrival = self.admission.arrival(&request);
+        let arrival = self.admission.admit_change(&request)?;
         let observed = self.admission.metrics().snapshots().observe(SnapshotOperation::Save);
         let answer = self.save_snapshot(request.into_inner(), arrival).await;
         observed.finish(&answer);
@@ -91,7 +91,7 @@ impl SnapshotsService {
         &self,
         request: Request<v1::DeleteSnapshotsRequest>,
     ) -> Result<v1::DeleteSnapshotsResponse, Status> {
-        let arrival = self.admission.arrival(&request);
+        let arrival = self.admission.admit_change(&request)?;
         let observed = self.admission.metrics().snapshots().observe(SnapshotOperation::Delete);
         let answer = self.delete_snapshots(request.into_inner(), arrival).await;
         observed.finish(&answer);

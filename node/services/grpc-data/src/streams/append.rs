@@ -8,7 +8,7 @@ use reckon_base::limits;
 use reckon_base::metrics::AppendObserved;
 use reckon_engine::engine::Outcome;
 use reckon_requests::callers::Caller;
-use reckon_requests::decide::{Arrival, Decision, Effect};
+use reckon_requests::decide::{Arrival, Decision, Effect, attempt_of};
 use reckon_requests::forward::was_forwarded;
 use reckon_requests::wire::Dialect;
 use reckon_requests::{traced, wire};
@@ -42,7 +42,8 @@ impl StreamsService {
         &self,
         request: Request<v1::AppendRequest>,
     ) -> Result<v1::AppendResponse, Status> {
-        let arrival = self.admission.arrival(&request);
+        let attempt = attempt_of(request.metadata())?;
+        let arrival = Arrival { attempt, ..self.admission.arrival(&request) };
         let dialect = if is_checked(&request) { Dialect::KurrentDb } else { Dialect::Reckon };
         self.append_one(request.into_inner(), arrival, dialect).await
     }
@@ -89,6 +90,7 @@ impl StreamsService {
         arrival: Arrival,
         dialect: Dialect,
     ) -> Result<v1::AppendResponse, Status> {
+        self.admission.check_attempt(arrival.attempt)?;
         let command = self.executor.append_command(&request, arrival.trace, dialect)?;
         if self.relays(&request, arrival)
             && let Some(appended) = Box::pin(self.relay(&request, arrival)).await?

@@ -191,7 +191,7 @@ impl Batch {
             0 => self.service.admission.request_timeout(),
             asked => Duration::from_millis(asked.into()),
         };
-        Arrival { forwarded: self.forwarded, deadline: now + timeout, trace: None }
+        Arrival { forwarded: self.forwarded, ..Arrival::until(now + timeout) }
     }
 
     /// Sends the answers to a chunk. While the caller does not read, the other chunks continue: a suspended chunk could

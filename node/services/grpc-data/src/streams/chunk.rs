@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::future::join_all;
+use reckon_api::attempt::Attempt;
 use reckon_api::trace::TraceParent;
 use reckon_api::v1::append_batch_response::Outcome as Answered;
 use reckon_api::{Reason, v1};
@@ -42,6 +43,7 @@ struct Arrived {
     observed: Observed,
     request: Result<v1::AppendRequest, Status>,
     trace: Option<TraceParent>,
+    attempt: Option<Attempt>,
     dialect: Dialect,
 }
 
@@ -103,7 +105,8 @@ impl StreamsService {
         arrival: Arrival,
         dialect: Dialect,
     ) -> Results<v1::AppendResponse> {
-        let requests = requests.into_iter().map(|it| batch_request(it, arrival.trace)).collect();
+        let requests =
+            requests.into_iter().map(|it| batch_request(it, arrival.trace, None)).collect();
         let answers = self.answer_in_order(self.chunks(requests, None, arrival, dialect)).await;
         answers.into_iter().map(result_of).collect()
     }
@@ -147,7 +150,7 @@ impl StreamsService {
     /// Checks and encodes an append.
     pub(super) fn check_append(
         &self,
-        v1::AppendBatchRequest { append, traceparent, .. }: v1::AppendBatchRequest,
+        v1::AppendBatchRequest { append, traceparent, attempt, .. }: v1::AppendBatchRequest,
         permit: Option<&Permit>,
         dialect: Dialect,
     ) -> Checked {
@@ -159,14 +162,16 @@ impl StreamsService {
             if let Some(permit) = permit {
                 permit.check(&request)?;
             }
+            let attempt = wire::attempt("attempt", &attempt)?;
+            self.admission.check_attempt(attempt)?;
             let command = self.executor.append_command(&request, trace, dialect)?;
-            Ok((request, command))
+            Ok((request, command, attempt))
         });
-        let (request, command) = match checked {
-            Ok((request, command)) => (Ok(request), Some(command)),
-            Err(refused) => (Err(refused), None),
+        let (request, command, attempt) = match checked {
+            Ok((request, command, attempt)) => (Ok(request), Some(command), attempt),
+            Err(refused) => (Err(refused), None, None),
         };
-        Checked { arrived: Arrived { observed, request, trace, dialect }, command }
+        Checked { arrived: Arrived { observed, request, trace, attempt, dialect }, command }
     }
 
     /// Executes a chunk and returns the answers in the order of its appends.
@@ -215,13 +220,14 @@ impl StreamsService {
         member: &Member,
         chunk: &Chunk,
     ) -> Option<Results<v1::AppendResponse>> {
-        let valid =
-            chunk.appends.iter().filter_map(|it| Some((it.request.as_ref().ok()?, it.trace)));
+        let valid = chunk.appends.iter().filter_map(|it| Some((it.request.as_ref().ok()?, it)));
         let (_slots, entered) = self.admission.appends().enter_some(valid.clone().count());
         if entered == 0 {
             return Some(Vec::new());
         }
-        let requests = valid.take(entered).map(|(it, trace)| batch_request(it.clone(), trace));
+        let requests = valid
+            .take(entered)
+            .map(|(request, it)| batch_request(request.clone(), it.trace, it.attempt));
         let requests = requests.collect();
         if let results @ Some(_) = self.forward_together(member, requests, chunk.arrival).await {
             return results;
@@ -235,11 +241,10 @@ impl StreamsService {
     async fn answer_separately(&self, chunk: Chunk) -> Vec<v1::AppendBatchResponse> {
         let arrival = chunk.arrival;
         let each = chunk.appends.into_iter().map(
-            |Arrived { observed, request, trace, dialect }| async move {
+            |Arrived { observed, request, trace, attempt, dialect }| async move {
+                let arrival = Arrival { trace, attempt, ..arrival };
                 let answer = match request {
-                    Ok(request) => {
-                        self.decide_append(request, Arrival { trace, ..arrival }, dialect).await
-                    }
+                    Ok(request) => self.decide_append(request, arrival, dialect).await,
                     Err(refused) => Err(refused),
                 };
                 batch_response(observed, answer)

@@ -15,7 +15,7 @@ impl StreamsService {
         &self,
         request: Request<v1::DeleteRequest>,
     ) -> Result<v1::DeleteResponse, Status> {
-        let arrival = self.admission.arrival(&request);
+        let arrival = self.admission.admit_change(&request)?;
         let request = request.into_inner();
         let command = wire::delete_command(&request)?;
         let stream_id = request.stream_id.clone();
@@ -40,7 +40,7 @@ impl StreamsService {
         &self,
         request: Request<v1::TombstoneRequest>,
     ) -> Result<v1::TombstoneResponse, Status> {
-        let arrival = self.admission.arrival(&request);
+        let arrival = self.admission.admit_change(&request)?;
         let request = request.into_inner();
         let command = wire::tombstone_command(&request)?;
         let answer = self.executor.execute(
@@ -61,7 +61,7 @@ impl StreamsService {
         &self,
         request: Request<v1::TruncateRequest>,
     ) -> Result<v1::TruncateResponse, Status> {
-        let arrival = self.admission.arrival(&request);
+        let arrival = self.admission.admit_change(&request)?;
         let request = request.into_inner();
         let command = wire::truncate_command(&request)?;
         let answer = self.executor.execute(

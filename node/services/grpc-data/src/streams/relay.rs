@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use futures::{TryStreamExt as _, stream};
 use parking_lot::Mutex;
 use prost::Message as _;
+use reckon_api::attempt::Attempt;
 use reckon_api::trace::TraceParent;
 use reckon_api::v1::append_batch_response::Outcome as Answered;
 use reckon_api::{Reason, v1};
@@ -71,11 +72,11 @@ impl StreamsService {
     pub(super) async fn relay(
         &self,
         request: &v1::AppendRequest,
-        Arrival { deadline, trace, .. }: Arrival,
+        Arrival { deadline, trace, attempt, .. }: Arrival,
     ) -> Result<Option<v1::AppendResponse>, Status> {
         let slot = self.admission.appends().enter()?;
         let (answer, answered) = oneshot::channel();
-        let request = batch_request(request.clone(), trace);
+        let request = batch_request(request.clone(), trace, attempt);
         {
             let mut waiting = self.relay.waiting.lock();
             if waiting.is_empty() {
@@ -105,7 +106,7 @@ impl StreamsService {
         let (Some(deadline), Ok(member)) = (latest, self.admission.open_store()) else { return };
         let (requests, slots, mut answers): (Vec<_>, Vec<_>, Vec<_>) =
             part.into_iter().map(|append| (append.request, append.slot, append.answer)).collect();
-        let arrival = Arrival { forwarded: false, deadline, trace: None };
+        let arrival = Arrival::until(deadline);
         let abandoned = async {
             for answer in &mut answers {
                 answer.closed().await;
@@ -181,9 +182,14 @@ async fn receive(
 pub(super) fn batch_request(
     append: v1::AppendRequest,
     trace: Option<TraceParent>,
+    attempt: Option<Attempt>,
 ) -> v1::AppendBatchRequest {
-    let traceparent = trace.map_or_default(|context| context.to_string());
-    v1::AppendBatchRequest { append: Some(append), timeout_ms: 0, traceparent }
+    v1::AppendBatchRequest {
+        append: Some(append),
+        timeout_ms: 0,
+        traceparent: trace.map_or_default(|context| context.to_string()),
+        attempt: attempt.map_or_default(|attempt| attempt.to_string()),
+    }
 }
 
 pub(super) fn result_of(answer: v1::AppendBatchResponse) -> Result<v1::AppendResponse, Status> {

@@ -75,7 +75,7 @@ impl Store {
     async fn append_group(self, appends: Vec<Append>) -> Finished {
         let deadline =
             appends.iter().map(|append| append.deadline).max().unwrap_or_else(Instant::now);
-        let arrival = Arrival { forwarded: false, deadline, trace: None };
+        let arrival = Arrival::until(deadline);
         let proposals: Vec<_> =
             appends.iter().map(|it| (slice::from_ref(&it.proposal), it.deadline)).collect();
         let requests = proposals.iter().map(|(proposals, _)| request_of(proposals)).collect();
@@ -91,7 +91,7 @@ impl Store {
     }
 
     async fn append_alone(self, permit: Option<Permit>, append: Append) -> Finished {
-        let arrival = Arrival { forwarded: false, deadline: append.deadline, trace: None };
+        let arrival = Arrival::until(append.deadline);
         let result = self
             .append_permitted(permit.as_ref(), slice::from_ref(&append.proposal), arrival)
             .await;

@@ -226,7 +226,7 @@ impl Attachment {
     /// Refuses a consumer that would be on standby.
     async fn open(store: &Store, group: &Group, open: &v1::OpenConsumer) -> Result<Self, Status> {
         let (requests, receiver) = mpsc::unbounded_channel();
-        let arrival = Arrival { forwarded: false, deadline: store.step_deadline(), trace: None };
+        let arrival = Arrival::until(store.step_deadline());
         let receiver = UnboundedReceiverStream::new(receiver).boxed();
         let mut answers =
             store.subscriptions.open_consumer(open.clone(), receiver, arrival).await?;

@@ -2,7 +2,7 @@
 
 import random
 from collections.abc import Awaitable, Callable
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from typing import Any
 
 from google.protobuf.message import Message
@@ -11,6 +11,7 @@ from grpc import StatusCode
 from reckon.v1.streams_pb2 import AppendRequest
 
 from . import limits
+from .attempts import UnansweredCalls
 from .encoding import Encoder
 from .errors import (
     InvalidArgumentError,
@@ -33,15 +34,17 @@ class Caller:
     transport: Transport
     timeout_s: float
     encoder: Encoder | None = None
+    _unanswered: UnansweredCalls = field(default_factory=UnansweredCalls, init=False)
 
     async def call[M: Message](self, request: Message, response: type[M]) -> M:
         _check_unary(request, response)
         may_have_effect = False
+        attempts = self._unanswered.begin(request)
 
         async def attempt(timeout_s: float) -> M:
             nonlocal may_have_effect
             try:
-                answer: M = await self.transport.call(request, timeout_s)
+                answer: M = await self.transport.call(request, timeout_s, attempts.begin_next())
             except ReckonError as error:
                 may_have_effect |= _is_ambiguous(error)
                 raise
@@ -50,11 +53,17 @@ class Caller:
         try:
             return await self._retry(attempt)
         except ReckonError as error:
+            if may_have_effect:
+                self._unanswered.add(request, attempts)
             if not isinstance(request, AppendRequest) or not may_have_effect or _rules_out_earlier_attempts(error):
                 raise
             unknown = OutcomeUnknownError(f"the append may or may not have taken effect: {error}", "OUTCOME_UNKNOWN")
             unknown.request = request
             raise unknown from error
+        except BaseException:
+            # The call was cancelled or interrupted.
+            self._unanswered.add(request, attempts)
+            raise
 
     async def open(self, request: Message, headers: Headers = (), stop: Stop | None = None) -> tuple[Call, Any]:
         """Returns a streaming call with its first message."""

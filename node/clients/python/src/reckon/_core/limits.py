@@ -88,6 +88,8 @@ FOLDS_REMEMBERED = 2000
 # It knows `from_snapshot` of this many streams. Each function can keep other objects alive.
 CONVERSIONS_REMEMBERED = 128
 VERIFIED_SNAPSHOTS_REMEMBERED = 10_000
+# The repetition of this many calls without an answer continues the numbers of their attempts.
+UNANSWERED_CALLS_REMEMBERED = 10_000
 # An equal warning is repeated after this time, or after this many other ones.
 WARNING_INTERVAL_S = 60.0
 WARNINGS_REMEMBERED = 1000

@@ -1,10 +1,10 @@
 """What a client remembers of its latest decisions."""
 
 import threading
-from collections import OrderedDict
 from collections.abc import Callable
 
 from . import limits
+from .bounded_map import BoundedMap
 from .events import Snapshot
 from .revisions import ALL_TYPES, Revisions
 
@@ -34,23 +34,3 @@ class RecentFolds:
         if self.incomplete.get((stream, version)):
             return {ALL_TYPES: None}
         return self._folds.get((stream, version, False)) or self._folds.get((stream, version, True)) or {ALL_TYPES: ""}
-
-
-class BoundedMap[K, V]:
-    """Keeps the entries that were set last."""
-
-    def __init__(self, size_max: int) -> None:
-        self._size_max = size_max
-        self._entries: OrderedDict[K, V] = OrderedDict()
-        self._lock = threading.Lock()
-
-    def get(self, key: K) -> V | None:
-        with self._lock:
-            return self._entries.get(key)
-
-    def set(self, key: K, value: V) -> None:
-        with self._lock:
-            self._entries[key] = value
-            self._entries.move_to_end(key)
-            if len(self._entries) > self._size_max:
-                self._entries.popitem(last=False)

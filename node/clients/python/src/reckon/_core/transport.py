@@ -48,7 +48,8 @@ class Transport(Protocol):
     @property
     def is_closed(self) -> bool: ...
 
-    async def call(self, request: Message, timeout_s: float) -> Any: ...
+    async def call(self, request: Message, timeout_s: float, attempt: str = "") -> Any:
+        """`attempt` has the call id and a number. The store refuses an attempt that arrives after a later one."""
 
     async def open(self, request: Message, headers: Headers) -> Call: ...
 

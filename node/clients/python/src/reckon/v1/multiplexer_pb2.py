@@ -26,7 +26,7 @@ from reckon.v1 import rights_pb2 as reckon_dot_v1_dot_rights__pb2
 from reckon.v1 import streams_pb2 as reckon_dot_v1_dot_streams__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1breckon/v1/multiplexer.proto\x12\treckon.v1\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\"=\n\x10MultiplexRequest\x12)\n\x05items\x18\x01 \x03(\x0b\x32\x1a.reckon.v1.MultiplexedItem\"g\n\x0fMultiplexedItem\x12\x10\n\x06\x61ppend\x18\x01 \x01(\x0cH\x00\x12\x0e\n\x04read\x18\x02 \x01(\x0cH\x00\x12\x12\n\ntimeout_ms\x18\x03 \x01(\r\x12\x13\n\x0btraceparent\x18\x04 \x01(\tB\t\n\x07request\"\x90\x01\n\x11MultiplexResponse\x12-\n\x07\x61nswers\x18\x01 \x03(\x0b\x32\x1c.reckon.v1.MultiplexedAnswer\x12\x0e\n\x06leader\x18\x02 \x01(\t\x12\x1a\n\rdeclined_from\x18\x03 \x01(\x04H\x00\x88\x01\x01\x12\x0e\n\x06traced\x18\x04 \x01(\x08\x42\x10\n\x0e_declined_from\"f\n\x11MultiplexedAnswer\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x10\n\x06result\x18\x02 \x01(\x0cH\x00\x12$\n\x06\x66\x61iled\x18\x03 \x01(\x0b\x32\x12.reckon.v1.FailureH\x00\x42\t\n\x07outcome\"Y\n\tShortRead\x12%\n\x06header\x18\x01 \x01(\x0b\x32\x15.reckon.v1.ReadHeader\x12%\n\x06\x65vents\x18\x02 \x01(\x0b\x32\x15.reckon.v1.EventBatch2e\n\x0bMultiplexer\x12V\n\tMultiplex\x12\x1b.reckon.v1.MultiplexRequest\x1a\x1c.reckon.v1.MultiplexResponse\"\n\xb2\x85\x1c\x06\x63\x61ller(\x01\x30\x01\x42\x42\n\rdev.reckon.v1B\x10MultiplexerProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1breckon/v1/multiplexer.proto\x12\treckon.v1\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\"=\n\x10MultiplexRequest\x12)\n\x05items\x18\x01 \x03(\x0b\x32\x1a.reckon.v1.MultiplexedItem\"x\n\x0fMultiplexedItem\x12\x10\n\x06\x61ppend\x18\x01 \x01(\x0cH\x00\x12\x0e\n\x04read\x18\x02 \x01(\x0cH\x00\x12\x12\n\ntimeout_ms\x18\x03 \x01(\r\x12\x13\n\x0btraceparent\x18\x04 \x01(\t\x12\x0f\n\x07\x61ttempt\x18\x05 \x01(\tB\t\n\x07request\"\x90\x01\n\x11MultiplexResponse\x12-\n\x07\x61nswers\x18\x01 \x03(\x0b\x32\x1c.reckon.v1.MultiplexedAnswer\x12\x0e\n\x06leader\x18\x02 \x01(\t\x12\x1a\n\rdeclined_from\x18\x03 \x01(\x04H\x00\x88\x01\x01\x12\x0e\n\x06traced\x18\x04 \x01(\x08\x42\x10\n\x0e_declined_from\"f\n\x11MultiplexedAnswer\x12\x0e\n\x06number\x18\x01 \x01(\x04\x12\x10\n\x06result\x18\x02 \x01(\x0cH\x00\x12$\n\x06\x66\x61iled\x18\x03 \x01(\x0b\x32\x12.reckon.v1.FailureH\x00\x42\t\n\x07outcome\"Y\n\tShortRead\x12%\n\x06header\x18\x01 \x01(\x0b\x32\x15.reckon.v1.ReadHeader\x12%\n\x06\x65vents\x18\x02 \x01(\x0b\x32\x15.reckon.v1.EventBatch2e\n\x0bMultiplexer\x12V\n\tMultiplex\x12\x1b.reckon.v1.MultiplexRequest\x1a\x1c.reckon.v1.MultiplexResponse\"\n\xb2\x85\x1c\x06\x63\x61ller(\x01\x30\x01\x42\x42\n\rdev.reckon.v1B\x10MultiplexerProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -39,13 +39,13 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_MULTIPLEXREQUEST']._serialized_start=91
   _globals['_MULTIPLEXREQUEST']._serialized_end=152
   _globals['_MULTIPLEXEDITEM']._serialized_start=154
-  _globals['_MULTIPLEXEDITEM']._serialized_end=257
-  _globals['_MULTIPLEXRESPONSE']._serialized_start=260
-  _globals['_MULTIPLEXRESPONSE']._serialized_end=404
-  _globals['_MULTIPLEXEDANSWER']._serialized_start=406
-  _globals['_MULTIPLEXEDANSWER']._serialized_end=508
-  _globals['_SHORTREAD']._serialized_start=510
-  _globals['_SHORTREAD']._serialized_end=599
-  _globals['_MULTIPLEXER']._serialized_start=601
-  _globals['_MULTIPLEXER']._serialized_end=702
+  _globals['_MULTIPLEXEDITEM']._serialized_end=274
+  _globals['_MULTIPLEXRESPONSE']._serialized_start=277
+  _globals['_MULTIPLEXRESPONSE']._serialized_end=421
+  _globals['_MULTIPLEXEDANSWER']._serialized_start=423
+  _globals['_MULTIPLEXEDANSWER']._serialized_end=525
+  _globals['_SHORTREAD']._serialized_start=527
+  _globals['_SHORTREAD']._serialized_end=616
+  _globals['_MULTIPLEXER']._serialized_start=618
+  _globals['_MULTIPLEXER']._serialized_end=719
 # @@protoc_insertion_point(module_scope)

@@ -15,16 +15,18 @@ class MultiplexRequest(_message.Message):
     def __init__(self, items: _Optional[_Iterable[_Union[MultiplexedItem, _Mapping]]] = ...) -> None: ...
 
 class MultiplexedItem(_message.Message):
-    __slots__ = ("append", "read", "timeout_ms", "traceparent")
+    __slots__ = ("append", "read", "timeout_ms", "traceparent", "attempt")
     APPEND_FIELD_NUMBER: _ClassVar[int]
     READ_FIELD_NUMBER: _ClassVar[int]
     TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
     TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     append: bytes
     read: bytes
     timeout_ms: int
     traceparent: str
-    def __init__(self, append: _Optional[bytes] = ..., read: _Optional[bytes] = ..., timeout_ms: _Optional[int] = ..., traceparent: _Optional[str] = ...) -> None: ...
+    attempt: str
+    def __init__(self, append: _Optional[bytes] = ..., read: _Optional[bytes] = ..., timeout_ms: _Optional[int] = ..., traceparent: _Optional[str] = ..., attempt: _Optional[str] = ...) -> None: ...
 
 class MultiplexResponse(_message.Message):
     __slots__ = ("answers", "leader", "declined_from", "traced")

@@ -70,14 +70,16 @@ class AppendCondition(_message.Message):
     def __init__(self, query: _Optional[_Union[_filter_pb2.Query, _Mapping]] = ..., from_position: _Optional[int] = ..., after_position: _Optional[int] = ...) -> None: ...
 
 class AppendBatchRequest(_message.Message):
-    __slots__ = ("append", "timeout_ms", "traceparent")
+    __slots__ = ("append", "timeout_ms", "traceparent", "attempt")
     APPEND_FIELD_NUMBER: _ClassVar[int]
     TIMEOUT_MS_FIELD_NUMBER: _ClassVar[int]
     TRACEPARENT_FIELD_NUMBER: _ClassVar[int]
+    ATTEMPT_FIELD_NUMBER: _ClassVar[int]
     append: AppendRequest
     timeout_ms: int
     traceparent: str
-    def __init__(self, append: _Optional[_Union[AppendRequest, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., traceparent: _Optional[str] = ...) -> None: ...
+    attempt: str
+    def __init__(self, append: _Optional[_Union[AppendRequest, _Mapping]] = ..., timeout_ms: _Optional[int] = ..., traceparent: _Optional[str] = ..., attempt: _Optional[str] = ...) -> None: ...
 
 class AppendBatchResponse(_message.Message):
     __slots__ = ("appended", "failed", "leader")

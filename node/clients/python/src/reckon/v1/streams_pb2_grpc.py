@@ -29,6 +29,10 @@ if _version_not_supported:
 class StreamsStub:
     """Appends events, reads them, and deletes or truncates streams. Any node accepts every call; a call that only the
     leader can execute is forwarded to it.
+
+    A client that retries a call for the leader, also of another service, should number its attempts in the header
+    `reckon-attempt`: a random call id of 16 hexadecimal digits, a dash, and a number from 1, such as
+    `5f3a9c0e11d2b7a4-2`. If the network delivers an attempt after a later one, it is refused with ATTEMPT_SUPERSEDED.
     """
 
     def __init__(self, channel):
@@ -127,6 +131,10 @@ class StreamsStub:
 class StreamsServicer:
     """Appends events, reads them, and deletes or truncates streams. Any node accepts every call; a call that only the
     leader can execute is forwarded to it.
+
+    A client that retries a call for the leader, also of another service, should number its attempts in the header
+    `reckon-attempt`: a random call id of 16 hexadecimal digits, a dash, and a number from 1, such as
+    `5f3a9c0e11d2b7a4-2`. If the network delivers an attempt after a later one, it is refused with ATTEMPT_SUPERSEDED.
     """
 
     def Append(self, request, context):
@@ -355,6 +363,10 @@ def add_StreamsServicer_to_server(servicer, server):
 class Streams:
     """Appends events, reads them, and deletes or truncates streams. Any node accepts every call; a call that only the
     leader can execute is forwarded to it.
+
+    A client that retries a call for the leader, also of another service, should number its attempts in the header
+    `reckon-attempt`: a random call id of 16 hexadecimal digits, a dash, and a number from 1, such as
+    `5f3a9c0e11d2b7a4-2`. If the network delivers an attempt after a later one, it is refused with ATTEMPT_SUPERSEDED.
     """
 
     @staticmethod
