@@ -116,8 +116,8 @@ def lose_answers(monkeypatch, count):
     call = _Transport.call
     lost = []
 
-    async def call_and_lose(self, request, timeout_s):
-        answer = await call(self, request, timeout_s)
+    async def call_and_lose(self, request, timeout_s, attempt):
+        answer = await call(self, request, timeout_s, attempt)
         if isinstance(request, AppendRequest) and len(lost) < count:
             lost.append(request)
             raise reckon.UnavailableError("the connection broke")
