@@ -7,8 +7,16 @@ use std::str::FromStr;
 #[derive(Debug, Clone)]
 pub struct TimeFormat {
     pub text: String,
-    /// The plain text has a name of UTC, so the times are not local.
-    pub names_utc: bool,
+    pub plain_zone: PlainZone,
+}
+
+/// The zone that the plain text of a format names. A later variant has precedence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PlainZone {
+    Absent,
+    Utc,
+    /// An abbreviation such as `EST`, or a name such as `Asia/Tokyo`.
+    Other,
 }
 
 impl FromStr for TimeFormat {
@@ -22,7 +30,8 @@ impl FromStr for TimeFormat {
         if plain_texts.iter().copied().any(has_signed_number) {
             return Err("an offset as plain text would be ignored; write %z or %:z".to_owned());
         }
-        Ok(Self { text: text.to_owned(), names_utc: plain_texts.into_iter().any(is_name_of_utc) })
+        let plain_zone = plain_texts.into_iter().map(find_zone).fold(PlainZone::Absent, Ord::max);
+        Ok(Self { text: text.to_owned(), plain_zone })
     }
 }
 
@@ -40,14 +49,28 @@ fn split(format: &str) -> (Vec<char>, Vec<&str>) {
 }
 
 fn has_signed_number(plain: &str) -> bool {
-    let mut after_signs = plain.split(['+', '-', '\u{2212}']).skip(1);
-    after_signs.any(|rest| rest.starts_with(|first: char| first.is_ascii_digit()))
+    let is_sign = |sign| matches!(sign, '+' | '-' | '\u{2010}'..='\u{2015}' | '\u{2212}');
+    let mut after_signs = plain.split(is_sign).skip(1);
+    after_signs.any(|rest| rest.trim_start().starts_with(|first: char| first.is_ascii_digit()))
 }
 
-/// With further words, it may name another zone, such as `GMT Daylight Time`.
-fn is_name_of_utc(plain: &str) -> bool {
-    let words = plain.trim_matches(|outer: char| !outer.is_alphabetic());
-    ["Z", "UTC", "GMT"].iter().any(|name| words.eq_ignore_ascii_case(name))
+fn find_zone(plain: &str) -> PlainZone {
+    let words = || plain.split(|next: char| !next.is_alphabetic()).filter(|word| !word.is_empty());
+    let names_utc = |word: &str| {
+        let names = ["UT", "UTC", "GMT", "Etc", "Zulu"];
+        // Between spaces, `z` is a word of several languages.
+        word == "Z" || plain == "z" || names.iter().any(|name| word.eq_ignore_ascii_case(name))
+    };
+    let is_abbreviation =
+        |word: &str| word.len() > 1 && word.bytes().all(|letter| letter.is_ascii_uppercase());
+    let is_path = plain.contains('/') && words().count() > 1;
+    if words().any(names_utc) && words().all(names_utc) {
+        PlainZone::Utc
+    } else if is_path || words().any(|word| names_utc(word) || is_abbreviation(word)) {
+        PlainZone::Other
+    } else {
+        PlainZone::Absent
+    }
 }
 
 fn check_specifiers(specifiers: &[char]) -> Result<(), String> {
@@ -108,6 +131,8 @@ mod tests {
             ("%a %b %e %T +0100 %Y", "%z"),
             ("%a %b %d %Y %T GMT-0500 (EST)", "%z"),
             ("%F %T UTC+2", "%z"),
+            ("%F %T UTC + 3", "%z"),
+            ("%F %T UTC\u{2013}5", "%z"),
             ("%F %T UTC\u{2212}05:00", "%z"),
             ("%FT%T.000-0500", "%z"),
             ("%Y-%m-%d-05:00", "%z"),
@@ -119,24 +144,27 @@ mod tests {
     }
 
     #[test]
-    fn name_of_utc_is_found_anywhere() {
-        for (format, names_utc) in [
-            ("%FT%TZ", true),
-            ("%FT%T%.fz", true),
-            ("%FT%T.000Z", true),
-            ("%a %b %e %T UTC %Y", true),
-            ("%F %T (GMT)", true),
-            ("UTC %F %T", true),
-            ("%a, %d %b %Y %T%.3f %:z", false),
-            ("%D %I:%M %p", false),
-            ("%Y%m%d 100%%d", false),
-            ("%s%.f", false),
-            ("%F %T (GMT Daylight Time)", false),
-            ("%F %T CET", false),
-            ("%d-%m-%Y", false),
-            ("%d.%m.%Y, Zeit %R", false),
+    fn zone_is_found_anywhere_in_plain_text() {
+        use PlainZone::{Absent, Other, Utc};
+        for (format, zone) in [
+            ("%FT%TZ", Utc),
+            ("%FT%T%.fz", Utc),
+            ("%FT%T.000Z", Utc),
+            ("%FT%TZ[Etc/UTC]", Utc),
+            ("%a %b %e %T UTC %Y", Utc),
+            ("%F %T (GMT)", Utc),
+            ("UTC %F %T", Utc),
+            ("%F %T (GMT Daylight Time)", Other),
+            ("%F %T CET", Other),
+            ("%F %T Asia/Tokyo", Other),
+            ("%a, %d %b %Y %T%.3f %:z", Absent),
+            ("%D %I:%M %p", Absent),
+            ("%Y%m%d 100%%d", Absent),
+            ("%s%.f", Absent),
+            ("%d/%m/%Y at %Hh%M", Absent),
+            ("%d.%m.%Y z %R Uhr", Absent),
         ] {
-            assert_eq!(format.parse::<TimeFormat>().unwrap().names_utc, names_utc, "{format}");
+            assert_eq!(format.parse::<TimeFormat>().unwrap().plain_zone, zone, "{format}");
         }
     }
 }

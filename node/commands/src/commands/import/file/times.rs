@@ -8,7 +8,7 @@ use jiff::tz::TimeZone;
 
 use super::fault::{Fault, quoted};
 use super::options::ReadOptions;
-use super::time_format::TimeFormat;
+use super::time_format::{PlainZone, TimeFormat};
 use crate::arguments::time::Moment;
 
 /// Converts a time to microseconds since 1970 UTC.
@@ -24,7 +24,11 @@ pub fn parse_time(text: &str, options: &ReadOptions) -> Result<i64, Fault> {
             };
             match parse_formatted(text, format).map_err(unfit)? {
                 Written::Instant(instant) => return Ok(instant.as_microsecond()),
-                Written::Local(local, zone) => (local, zone),
+                Written::Local(local, zone) => match format.plain_zone {
+                    PlainZone::Absent => (local, zone),
+                    PlainZone::Utc => (local, Some(TimeZone::UTC)),
+                    PlainZone::Other => (local, Some(require_offset(text, options)?)),
+                },
             }
         }
         None => match parse_instant(text) {
@@ -53,11 +57,19 @@ fn parse_formatted(text: &str, format: &TimeFormat) -> Result<Written, String> {
     let zone = parts.iana_time_zone().map(parse_zone).transpose();
     let zone = zone.map_err(|problem| format!("the zone {problem}"))?;
     if parts.offset().is_none() && parts.timestamp().is_none() {
-        let zone = zone.or(format.names_utc.then_some(TimeZone::UTC));
         return Ok(Written::Local(parts.to_datetime().map_err(describe)?, zone));
     }
     // This also compares the offset with the zone.
     Ok(Written::Instant(parts.to_zoned_datetime().map_err(describe)?.timestamp()))
+}
+
+/// The offset of a zone that a format has as plain text. `CET` is one offset in a time, but two in the database of zones.
+fn require_offset(text: &str, options: &ReadOptions) -> Result<TimeZone, Fault> {
+    let is_offset = |zone: &&TimeZone| zone.to_fixed_offset().is_ok();
+    options.time_zone.as_ref().filter(is_offset).cloned().ok_or_else(|| Fault::Refused {
+        message: format!("is {}, whose zone is plain text in --time-format", quoted(text)),
+        hint: "give its offset, as in `--time-zone +01:00`, or read a name such as Asia/Tokyo with %Q",
+    })
 }
 
 /// Parses ISO 8601 without an offset, and its zone in brackets.
@@ -215,6 +227,12 @@ mod tests {
         check("1 Jul 2024 12:00 GMT", None, Some("%e %b %Y %R GMT"), "2024-07-01T12:00:00Z");
         let of_date = Some("%a %b %e %T UTC %Y");
         check("Mon Jul  1 12:00:00 UTC 2024", Some("+02"), of_date, "2024-07-01T12:00:00Z");
+        let of_java = Some("%FT%RZ[%Q]");
+        check("2024-07-01T12:00Z[Europe/Berlin]", None, of_java, "2024-07-01T12:00:00Z");
+        for zone in [None, Some("Europe/Berlin")] {
+            check("2024-07-01 12:00 CET", zone, Some("%F %R CET"), "plain text");
+        }
+        check("2024-07-01 12:00 CET", Some("+01:00"), Some("%F %R CET"), "2024-07-01T11:00:00Z");
         check("2024-01-13", Some("UTC"), Some("%Y-%d-%m"), "does not fit");
         for text in ["45293.375", "infinity", "20240101120000", "-1h", "now"] {
             check(text, Some("UTC"), None, "must be a time");
