@@ -7,7 +7,7 @@ use reckon_api::Reason;
 use reckon_api::client::{Client, Options};
 use reckon_api::v1::watch_health_response::Message;
 use reckon_api::v1::{self, CheckKind, ConsistencyResult, HealthState, ProbeType, check::Data};
-use reckon_testkit::{NodeProcess, Store, append, envelope, eventually};
+use reckon_testkit::{NodeProcess, Ports, Store, append, envelope, eventually};
 use tonic::{Status, Streaming};
 use uuid::Uuid;
 
@@ -428,4 +428,22 @@ async fn status_shows_crash_and_return_at_once() {
     store.nodes[1].start();
     eventually("the status is healthy", || async { (result(&[]) == "healthy").then_some(()) })
         .await;
+}
+
+#[tokio::test]
+async fn unreachable_client_port_of_leader_degrades_the_store() {
+    let unused = Ports::reserve();
+    let mut store = Store::prepare(3, 3, &SHORT_INTERVALS);
+    for (node, port) in store.nodes.iter_mut().zip(unused.numbers) {
+        node.set(&format!("advertise.client=127.0.0.1:{port}"));
+        node.start();
+    }
+    eventually("a follower names the client address of the leader", || async {
+        let leader = store.ready().await;
+        let report = check(&store.nodes[(leader + 1) % 3], &[CheckKind::LeaderConsensus]).await;
+        let report = report.ok().filter(|it| it.result() == ConsistencyResult::Degraded)?;
+        let expected = format!("cannot connect to 127.0.0.1:{}", unused.numbers[leader]);
+        report.checks[0].message.contains(&expected).then_some(())
+    })
+    .await;
 }

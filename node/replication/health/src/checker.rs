@@ -15,7 +15,7 @@ use reckon_raft::network::Connections;
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, timeout};
 
-use crate::judgement::{self, CHECKS, CheckTiming, MemberAnswer, Observer};
+use crate::judgement::{self, CHECKS, CheckTiming, MemberAnswer, Observer, UnreachedLeader};
 use crate::settings::Settings;
 
 /// The report of all checks.
@@ -70,7 +70,11 @@ impl Checker {
         let _one_at_a_time = self.shared.running.lock().await;
         let (at_us, began) = ((self.shared.node.environment().clock)(), Instant::now());
         let membership = member.membership();
-        let answers = self.request_all(member, &membership).await;
+        let (answers, unreached_leader) = tokio::join!(
+            biased;
+            self.request_all(member, &membership),
+            self.find_unreached_leader(member)
+        );
         record_held_indexes(member, &answers);
         let took = began.elapsed();
         let duration_us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
@@ -79,6 +83,7 @@ impl Checker {
             node_id: identity.node_id,
             cluster_id: identity.cluster_id.clone(),
             epoch: identity.epoch,
+            unreached_leader,
         };
         let timing = CheckTiming { at_us, duration_us };
         let report = judgement::judge(&observer, &membership, &answers, wanted, timing);
@@ -181,6 +186,15 @@ impl Checker {
             MemberAnswer { member: other, answer }
         });
         futures::future::join_all(requests).await
+    }
+
+    /// The leader, if its client port accepts no connection of this node. A call would also fail under mere load.
+    async fn find_unreached_leader(&self, member: &Member) -> Option<UnreachedLeader> {
+        let (node_id, leader) = member.other_leader()?;
+        let connecting = self.shared.node.environment().dial.reach(&leader.client_address);
+        let connected = timeout(limits::CONSISTENCY_ANSWER_TIMEOUT, connecting).await;
+        let unreached = UnreachedLeader { node_id, client_address: leader.client_address };
+        (!matches!(connected, Ok(Ok(())))).then_some(unreached)
     }
 
     async fn request_status(&self, address: &str) -> Result<v1::StatusResponse, String> {

@@ -13,7 +13,7 @@ pub use capacity::omits_append_room;
 use reckon_api::v1::check::Data;
 use reckon_api::v1::{self, CheckKind, ConsistencyResult, LeaderReport, LogReport, Role};
 use reckon_base::limits;
-pub use views::{MemberAnswer, Observer};
+pub use views::{MemberAnswer, Observer, UnreachedLeader};
 use views::{Regressed, Views, join_ids, name_members};
 
 /// All checks, in the order of the report.
@@ -46,7 +46,7 @@ pub fn judge(
         .map(|kind| {
             let Verdict { status, message, data } = match kind {
                 CheckKind::MembershipConsensus => membership_consensus(&views, observer),
-                CheckKind::LeaderConsensus => leader_consensus(&views),
+                CheckKind::LeaderConsensus => leader_consensus(&views, observer),
                 CheckKind::LogConsistency => log_consistency(&views, timing.at_us),
                 CheckKind::Quorum => quorum(&views, membership),
                 CheckKind::Unspecified => Verdict::default(),
@@ -212,7 +212,7 @@ fn membership_consensus(views: &Views<'_>, observer: &Observer) -> Verdict {
     findings.verdict(healthy, Data::Membership(data))
 }
 
-fn leader_consensus(views: &Views<'_>) -> Verdict {
+fn leader_consensus(views: &Views<'_>, observer: &Observer) -> Verdict {
     let mut findings = Findings::default();
     let reports: Vec<LeaderReport> = views
         .answered
@@ -264,6 +264,13 @@ fn leader_consensus(views: &Views<'_>) -> Verdict {
         }
         if !reports.iter().any(|report| report.node_id == leader_id) {
             findings.degraded(format!("the leader, member {leader_id}, does not answer this node"));
+        } else if let Some(UnreachedLeader { node_id, client_address }) = &observer.unreached_leader
+            && *node_id == leader_id
+        {
+            findings.degraded(format!(
+                "this node cannot connect to {client_address}, the client address of leader {leader_id}, so it cannot \
+                 forward appends"
+            ));
         }
     }
     let healthy = format!("all {} follow leader {leader_id}", name_compared(views));
