@@ -22,8 +22,6 @@ use crate::v1::multiplexed_item;
 /// gRPC puts a flag for compression and a length before each message.
 const PREFIX_BYTES: usize = 5;
 
-pub(crate) const APPEND_PATH: &str = "/reckon.v1.Streams/Append";
-
 /// The request of a method with one request and one answer. `node/codegen` implements it.
 pub trait UnaryRequest: Send + Sync {
     type Answer: Decode;
@@ -64,7 +62,8 @@ impl EncodedCall {
 
     /// The request as the item of a multiplexed call, if its method can be one.
     pub(crate) fn as_item(&self) -> Option<multiplexed_item::Request> {
-        (self.path == APPEND_PATH).then(|| multiplexed_item::Request::Append(self.request()))
+        let is_append = self.path == "/reckon.v1.Streams/Append";
+        is_append.then(|| multiplexed_item::Request::Append(self.request()))
     }
 
     /// Decodes the [`UnaryRequest::Answer`].

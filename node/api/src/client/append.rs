@@ -46,7 +46,7 @@ impl Client {
         mut request: v1::AppendRequest,
     ) -> Result<v1::AppendResponse, Error> {
         name_events(&mut request);
-        self.call(request).await
+        self.call_append(request).await
     }
 
     /// Appends events to one stream.

@@ -10,11 +10,12 @@ use bytes::Bytes;
 
 use super::error::Error;
 use crate::attempt::Attempt;
+use crate::v1;
 
 /// At this number of unanswered calls, a client forgets half of them.
 const UNANSWERED_CALLS_MAX: usize = 10_000;
 
-/// The last attempt of each call that has ended without an answer, by the hash of its request.
+/// The last attempt of each call that has ended without an answer, by the hash of its method and identity.
 #[derive(Debug, Clone, Default)]
 pub(super) struct UnansweredCalls(Arc<Mutex<HashMap<u64, Attempt>>>);
 
@@ -32,13 +33,22 @@ pub(super) struct Attempts {
 struct PendingCall {
     calls: UnansweredCalls,
     path: &'static str,
-    request: Bytes,
+    identity: Bytes,
 }
 
 impl UnansweredCalls {
-    /// Begins a call of the method with this path.
-    pub fn begin(&self, path: &'static str, request: Bytes) -> Attempts {
-        let call = PendingCall { calls: self.clone(), path, request };
+    /// Begins an append. Its repetition has the same ids, but may have other times or metadata.
+    pub fn begin_append(&self, request: &v1::AppendRequest) -> Attempts {
+        let first = request.appends.iter().find_map(|append| append.events.first());
+        self.begin(
+            "Append",
+            Bytes::copy_from_slice(first.map_or("", v1::NewEvent::event_id).as_bytes()),
+        )
+    }
+
+    /// Begins a call of a method. A repetition of the call has the same `identity`.
+    pub fn begin(&self, path: &'static str, identity: Bytes) -> Attempts {
+        let call = PendingCall { calls: self.clone(), path, identity };
         let is_empty = self.lock().is_empty();
         let key = (!is_empty).then(|| call.key());
         let mut attempts = Attempts::new();
@@ -66,7 +76,7 @@ impl UnansweredCalls {
 impl PendingCall {
     fn key(&self) -> u64 {
         let mut hasher = DefaultHasher::new();
-        (self.path, &self.request).hash(&mut hasher);
+        (self.path, &self.identity).hash(&mut hasher);
         hasher.finish()
     }
 }
@@ -116,6 +126,20 @@ mod tests {
     use super::*;
 
     const REQUEST: Bytes = Bytes::from_static(b"request");
+
+    #[test]
+    fn append_is_recognised_by_its_first_id() {
+        let append = |id: &str, occurred_at_us| {
+            let event_id = Some(id.to_owned());
+            let events = vec![v1::NewEvent { event_id, occurred_at_us, ..Default::default() }];
+            let appends = vec![v1::StreamAppend { events, ..Default::default() }];
+            v1::AppendRequest { appends, condition: None }
+        };
+        let calls = UnansweredCalls::default();
+        calls.begin_append(&append("a", None)).begin_next();
+        assert_eq!(calls.begin_append(&append("b", None)).begin_next().number, 1);
+        assert_eq!(calls.begin_append(&append("a", Some(1))).begin_next().number, 2);
+    }
 
     #[test]
     fn only_repeated_unanswered_request_continues_the_count() {

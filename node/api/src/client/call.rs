@@ -20,7 +20,7 @@ use crate::calls::unary::{EncodedCall, UnaryRequest};
 use crate::connect::limits::transfer_time;
 use crate::erased::{Erased, ErasedCall, erase_call};
 use crate::proxy::RESUMED_HEADER;
-use crate::{CLIENT_CONNECTIONS, Reason};
+use crate::{CLIENT_CONNECTIONS, Reason, v1};
 
 /// No attempt starts with less time than this, because it would fail anyway.
 const ATTEMPT_TIME_MIN: Duration = Duration::from_millis(1);
@@ -46,6 +46,18 @@ impl Client {
     /// are safe to send twice.
     pub(super) async fn call<M: UnaryRequest>(&self, message: M) -> Result<M::Answer, Error> {
         Ok(self.send_encoded(encode(message), AttemptTimeout::Short).await?.restore())
+    }
+
+    /// Like [`Client::call`], for an append whose events have ids.
+    pub(super) async fn call_append(
+        &self,
+        request: v1::AppendRequest,
+    ) -> Result<v1::AppendResponse, Error> {
+        let attempts = self.shared.unanswered.begin_append(&request);
+        Ok(self
+            .send_with_attempts(encode(request), attempts, AttemptTimeout::Short)
+            .await?
+            .restore())
     }
 
     /// Like [`Client::call`], for calls that read much data and may take long: one attempt may use the whole deadline.
@@ -108,11 +120,21 @@ impl Client {
         call: EncodedCall,
         timeout: AttemptTimeout,
     ) -> BoxFuture<'_, Result<Erased, Error>> {
+        let attempts = self.attempts_of(&call);
+        self.send_with_attempts(call, attempts, timeout)
+    }
+
+    fn send_with_attempts(
+        &self,
+        call: EncodedCall,
+        attempts: Attempts,
+        timeout: AttemptTimeout,
+    ) -> BoxFuture<'_, Result<Erased, Error>> {
         let options = &self.shared.options;
         if timeout == AttemptTimeout::WhileAdvancing
             && options.deadline == Options::DEADLINE_DEFAULT
         {
-            return self.send_while_advancing(call);
+            return self.send_while_advancing(call, attempts);
         }
         let attempt_timeout = match timeout {
             AttemptTimeout::Short => {
@@ -120,7 +142,6 @@ impl Client {
             }
             AttemptTimeout::Long | AttemptTimeout::WhileAdvancing => options.deadline,
         };
-        let attempts = self.attempts_of(&call);
         self.send_numbered(attempts, attempt_timeout, move |target, attempt, timeout| {
             let call = call.clone();
             async move {
@@ -151,8 +172,11 @@ impl Client {
         })
     }
 
-    fn send_while_advancing(&self, call: EncodedCall) -> BoxFuture<'_, Result<Erased, Error>> {
-        let attempts = self.attempts_of(&call);
+    fn send_while_advancing(
+        &self,
+        call: EncodedCall,
+        attempts: Attempts,
+    ) -> BoxFuture<'_, Result<Erased, Error>> {
         let attempt_timeout = self.shared.options.attempt_timeout;
         self.send_numbered(attempts, attempt_timeout, move |target, attempt, timeout| {
             let call = call.clone();

@@ -9,6 +9,8 @@ import (
 
 	"google.golang.org/grpc/metadata"
 	"google.golang.org/protobuf/proto"
+
+	"reckon.dev/reckon.git/node/clients/go/reckonv1"
 )
 
 const attemptHeader = "reckon-attempt"
@@ -47,6 +49,10 @@ func (c *Client) retryNumbered(ctx context.Context, request any, send func(attem
 
 func identifyRequest(request any) requestKey {
 	message, _ := request.(proto.Message)
+	// The repetition of an append has the same ids, but may have other times or metadata.
+	if sent, _ := request.(*reckonv1.AppendRequest); len(sent.GetAppends()) > 0 && len(sent.Appends[0].GetEvents()) > 0 {
+		message = &reckonv1.NewEvent{EventId: new(sent.Appends[0].Events[0].GetEventId())}
+	}
 	// The call itself reports a request that cannot be encoded.
 	encoded, _ := proto.MarshalOptions{Deterministic: true}.Marshal(message)
 	return requestKey{fmt.Sprintf("%T", request), crc32.ChecksumIEEE(encoded)}

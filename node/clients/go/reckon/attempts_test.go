@@ -58,6 +58,7 @@ func TestRepeatedAppendContinuesTheNumbers(t *testing.T) {
 	client := scripted(t, cancelled, recordAttempt(attempts, nil), recordAttempt(attempts, nil))
 	_, err := client.Append(ctx, "s", AnyVersion, NewEvent{Type: "T"})
 	unknown, _ := errors.AsType[*OutcomeUnknownError](err)
+	unknown.Appends[0].Events[0].Tags = []string{"rebuilt"}
 	must(client.AppendMany(t.Context(), unknown.Appends, nil))
 	receiveRetriedCall(t, attempts)
 

@@ -106,12 +106,18 @@ def test_repeated_append_continues_the_numbers(error, raised):
     with pytest.raises(raised):
         script.store.append("s", events, expect=0)
     script.answers = [APPENDED]
-    script.store.append("s", events, expect=0)
+    script.store.append("s", [NewEvent("T", id=UUID(int=1), metadata={"rebuilt": True})], expect=0)
     call_id = script.attempts[0].removesuffix("-1")
     assert script.attempts[-1] == f"{call_id}-{len(script.attempts)}"
 
     script.store.append("s", events, expect=0)
     assert script.attempts[-1].endswith("-1")
+
+
+def test_deletion_with_lost_answer_counts_as_sent():
+    with pytest.raises(reckon.UnavailableError, match="an earlier attempt was sent") as raised:
+        Script(BROKEN, NotSentError("no connection")).store.delete_stream("s", expect="any")
+    assert not isinstance(raised.value, NotSentError)
 
 
 def test_retries_send_the_same_event_id():

@@ -86,7 +86,8 @@ export async function appendMany(
   });
   const eventIds = appends.flatMap(({ events }) => events.map((event) => event.eventId));
   let uncertain = false;
-  const appending = retryNumbered(connection, v1.AppendRequestSchema, request, signal, (options) =>
+  // A repetition has the same ids, but may have other times or metadata.
+  const appending = retryNumbered(connection, v1.AppendRequestSchema, eventIds[0] ?? "", signal, (options) =>
     attemptAppend(connection, request, options).catch((error: unknown) => {
       uncertain ||= signal?.aborted === true || !hadNoEffect(error);
       throw error;

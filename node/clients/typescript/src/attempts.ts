@@ -25,20 +25,20 @@ export class Attempts {
 export class UnansweredCalls {
   readonly #byRequest = new BoundedMap<Attempts>(UNANSWERED_CALLS_REMEMBERED);
 
-  /** `type` is the name of the request's message. */
-  begin(type: string, request: Uint8Array): Attempts {
+  /** `type` is the name of the request's message. A repetition of the call has the same `identity`. */
+  begin(type: string, identity: Uint8Array | string): Attempts {
     if (this.#byRequest.size === 0) return new Attempts();
-    const key = keyOf(type, request);
+    const key = keyOf(type, identity);
     const attempts = this.#byRequest.get(key) ?? new Attempts();
     this.#byRequest.delete(key);
     return attempts;
   }
 
-  add(type: string, request: Uint8Array, attempts: Attempts): void {
-    this.#byRequest.set(keyOf(type, request), attempts);
+  add(type: string, identity: Uint8Array | string, attempts: Attempts): void {
+    this.#byRequest.set(keyOf(type, identity), attempts);
   }
 }
 
-function keyOf(type: string, request: Uint8Array): string {
-  return `${type} ${crc32(request)}`;
+function keyOf(type: string, identity: Uint8Array | string): string {
+  return `${type} ${crc32(identity)}`;
 }

@@ -77,19 +77,19 @@ export async function ask<I extends DescMessage, O extends DescMessage>(
   return retryNumbered(connection, method.input, bytes, signal, (options) => connection.unary(method, bytes, options));
 }
 
-/** Like `retry`, with a number for each attempt of an encoded request. */
+/** Like `retry`, with a number for each attempt. A repetition of the call has the same `identity`. */
 export function retryNumbered<T>(
   connection: Connection,
   { typeName }: DescMessage,
-  request: Uint8Array,
+  identity: Uint8Array | string,
   signal: AbortSignal | undefined,
   send: (options: Abortable & { timeoutMs: number; attempt: string }) => Promise<T>,
 ): Promise<T> {
-  const attempts = connection.unanswered.begin(typeName, request);
+  const attempts = connection.unanswered.begin(typeName, identity);
   const sendNext = (timeoutMs: number) => send({ signal, timeoutMs, attempt: attempts.beginNext() });
   return retry(connection, { signal }, sendNext).catch((error: unknown) => {
     const isAnswer = error instanceof ReckonError && !error.retryable;
-    if (!isAnswer) connection.unanswered.add(typeName, request, attempts);
+    if (!isAnswer) connection.unanswered.add(typeName, identity, attempts);
     throw error;
   });
 }

@@ -89,6 +89,15 @@ test("repeated call continues the numbers", async (t) => {
   assert.match(attempts[2] ?? "", /-1$/);
 });
 
+test("rebuilt append continues the numbers", async (t) => {
+  const { store, attempts } = await scripted(t, v1.Streams.method.append, [() => first.abort(), { answers: [{}] }]);
+  const first = new AbortController();
+  const event = { type: "T", id: crypto.randomUUID() };
+  await assert.rejects(store.append("s", [event], { expect: "any", signal: first.signal }), OutcomeUnknownError);
+  await store.append("s", [{ ...event, tags: ["rebuilt"] }], { expect: "any" });
+  assert.equal(attempts[1], attempts[0]?.replace("-1", "-2"));
+});
+
 test("older node gets single calls", async (t) => {
   const { store, requests } = await scripted(t, v1.Streams.method.append, [{ answers: [{}] }]);
   for (let count = 0; count < 100; count++) await appendOne(store);

@@ -6,7 +6,6 @@ use bytes::Bytes;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use crate::calls::unary::APPEND_PATH;
 use crate::client::attempts::{Attempts, UnansweredCalls};
 use crate::client::backoff::Backoff;
 use crate::client::call::late_from;
@@ -54,8 +53,8 @@ impl Job {
         deadline: Instant,
         answer: oneshot::Sender<Result<v1::AppendResponse, Error>>,
     ) -> Self {
-        let request = Bytes::from(prost::Message::encode_to_vec(request));
-        let attempts = unanswered.begin(APPEND_PATH, request.clone());
+        let attempts = unanswered.begin_append(request);
+        let request = prost::Message::encode_to_vec(request).into();
         let telling = Telling::default();
         Self {
             request,

@@ -4,6 +4,8 @@ import os
 
 from google.protobuf.message import Message
 
+from reckon.v1.streams_pb2 import AppendRequest
+
 from . import limits
 from .bounded_map import BoundedMap
 
@@ -34,4 +36,7 @@ class UnansweredCalls:
 
 
 def _hash(request: Message) -> int:
+    # The repetition of an append has the same ids, but may have other times or metadata.
+    if isinstance(request, AppendRequest) and request.appends and request.appends[0].events:
+        return hash(request.appends[0].events[0].event_id)
     return hash((type(request), request.SerializeToString(deterministic=True)))

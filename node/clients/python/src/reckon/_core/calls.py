@@ -55,7 +55,11 @@ class Caller:
         except ReckonError as error:
             if may_have_effect:
                 self._unanswered.add(request, attempts)
-            if not isinstance(request, AppendRequest) or not may_have_effect or _rules_out_earlier_attempts(error):
+            if not may_have_effect or _rules_out_earlier_attempts(error):
+                raise
+            if not isinstance(request, AppendRequest):
+                if isinstance(error, NotSentError):
+                    raise UnavailableError(f"{error}; an earlier attempt was sent, and got no answer") from None
                 raise
             unknown = OutcomeUnknownError(f"the append may or may not have taken effect: {error}", "OUTCOME_UNKNOWN")
             unknown.request = request
