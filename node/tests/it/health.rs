@@ -8,6 +8,9 @@ use reckon_api::client::{Client, Options};
 use reckon_api::v1::watch_health_response::Message;
 use reckon_api::v1::{self, CheckKind, ConsistencyResult, HealthState, ProbeType, check::Data};
 use reckon_testkit::{NodeProcess, Ports, Store, append, envelope, eventually};
+use tokio::io::copy_bidirectional;
+use tokio::net::TcpStream;
+use tokio::task::JoinSet;
 use tonic::{Status, Streaming};
 use uuid::Uuid;
 
@@ -430,19 +433,36 @@ async fn status_shows_crash_and_return_at_once() {
         .await;
 }
 
+/// Passes each connection on to an endpoint.
+async fn pass_connections(listener: tokio::net::TcpListener, endpoint: String) {
+    loop {
+        let (mut near, _address) = listener.accept().await.unwrap();
+        let Ok(mut far) = TcpStream::connect(&endpoint).await else { continue };
+        tokio::spawn(async move { copy_bidirectional(&mut near, &mut far).await });
+    }
+}
+
 #[tokio::test]
 async fn unreachable_client_port_of_leader_degrades_the_store() {
-    let unused = Ports::reserve();
+    let advertised = Ports::reserve();
     let mut store = Store::prepare(3, 3, &SHORT_INTERVALS);
-    for (node, port) in store.nodes.iter_mut().zip(unused.numbers) {
+    let mut proxies = JoinSet::new();
+    for (node, port) in store.nodes.iter_mut().zip(advertised.numbers) {
+        let listener = tokio::net::TcpListener::bind(("127.0.0.1", port)).await.unwrap();
+        proxies.spawn(pass_connections(listener, node.endpoint()));
         node.set(&format!("advertise.client=127.0.0.1:{port}"));
         node.start();
     }
+    for node in &store.nodes {
+        wait_for_result(node, ConsistencyResult::Healthy).await;
+    }
+
+    proxies.shutdown().await;
     eventually("a follower names the client address of the leader", || async {
         let leader = store.ready().await;
         let report = check(&store.nodes[(leader + 1) % 3], &[CheckKind::LeaderConsensus]).await;
         let report = report.ok().filter(|it| it.result() == ConsistencyResult::Degraded)?;
-        let expected = format!("cannot connect to 127.0.0.1:{}", unused.numbers[leader]);
+        let expected = format!("cannot connect to 127.0.0.1:{}", advertised.numbers[leader]);
         report.checks[0].message.contains(&expected).then_some(())
     })
     .await;
