@@ -64,9 +64,13 @@ fn find_zone(plain: &str) -> PlainZone {
     let is_abbreviation =
         |word: &str| word.len() > 1 && word.bytes().all(|letter| letter.is_ascii_uppercase());
     let is_path = plain.contains('/') && words().count() > 1;
-    if words().any(names_utc) && words().all(names_utc) {
+    // A number behind the name may be an offset.
+    let ends_with_word =
+        plain.chars().rfind(|it| it.is_alphanumeric()).is_some_and(char::is_alphabetic);
+    let may_name_zone = |word| names_utc(word) || is_abbreviation(word) || word == "Time";
+    if ends_with_word && words().all(names_utc) {
         PlainZone::Utc
-    } else if is_path || words().any(|word| names_utc(word) || is_abbreviation(word)) {
+    } else if is_path || words().any(may_name_zone) {
         PlainZone::Other
     } else {
         PlainZone::Absent
@@ -156,6 +160,8 @@ mod tests {
             ("UTC %F %T", Utc),
             ("%F %T (GMT Daylight Time)", Other),
             ("%F %T CET", Other),
+            ("%F %T GMT 0300", Other),
+            ("%F %T Eastern Standard Time", Other),
             ("%F %T Asia/Tokyo", Other),
             ("%a, %d %b %Y %T%.3f %:z", Absent),
             ("%D %I:%M %p", Absent),
