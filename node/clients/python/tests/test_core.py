@@ -114,6 +114,15 @@ def test_repeated_append_continues_the_numbers(error, raised):
     assert script.attempts[-1].endswith("-1")
 
 
+def test_unsent_repetition_keeps_the_call_id():
+    script = Script()
+    for error in (BROKEN, NotSentError("no connection"), BROKEN):
+        script.answers = [error]
+        with pytest.raises(reckon.UnavailableError):
+            script.store.delete_stream("s", expect="any")
+    assert len({attempt.split("-")[0] for attempt in script.attempts}) == 1
+
+
 def test_deletion_with_lost_answer_counts_as_sent():
     with pytest.raises(reckon.UnavailableError, match="an earlier attempt was sent") as raised:
         Script(BROKEN, NotSentError("no connection")).store.delete_stream("s", expect="any")

@@ -53,7 +53,8 @@ class Caller:
         try:
             return await self._retry(attempt)
         except ReckonError as error:
-            if may_have_effect:
+            # An unsent call may itself repeat an unanswered one.
+            if may_have_effect or _is_transient(error):
                 self._unanswered.add(request, attempts)
             if not may_have_effect or _rules_out_earlier_attempts(error):
                 raise
