@@ -27,7 +27,14 @@ impl FromStr for TimeFormat {
         let unescaped = text.replace("%%", " ");
         let (specifiers, plain_texts) = split(&unescaped);
         check_specifiers(&specifiers)?;
-        if plain_texts.iter().copied().any(has_signed_number) {
+        let reads_offset_as_hour = |(plain, next): (&&str, &char)| {
+            *next == 'H'
+                && plain.trim_end().ends_with(is_sign)
+                && find_zone(plain) == PlainZone::Utc
+        };
+        if plain_texts.iter().copied().any(has_signed_number)
+            || plain_texts.iter().zip(&specifiers).any(reads_offset_as_hour)
+        {
             return Err("an offset as plain text would be ignored; write %z or %:z".to_owned());
         }
         let plain_zone = plain_texts.into_iter().map(find_zone).fold(PlainZone::Absent, Ord::max);
@@ -48,14 +55,24 @@ fn split(format: &str) -> (Vec<char>, Vec<&str>) {
     (specifiers, plain_texts)
 }
 
+/// Plus, minus and the dashes, also in their small and full-width forms.
+const fn is_sign(sign: char) -> bool {
+    matches!(
+        sign,
+        '+' | '-' | '\u{2010}'
+            ..='\u{2015}' | '\u{2212}' | '\u{fe62}' | '\u{fe63}' | '\u{ff0b}' | '\u{ff0d}'
+    )
+}
+
 fn has_signed_number(plain: &str) -> bool {
-    let is_sign = |sign| matches!(sign, '+' | '-' | '\u{2010}'..='\u{2015}' | '\u{2212}');
     let mut after_signs = plain.split(is_sign).skip(1);
     after_signs.any(|rest| rest.trim_start().starts_with(|first: char| first.is_ascii_digit()))
 }
 
 fn find_zone(plain: &str) -> PlainZone {
-    let words = || plain.split(|next: char| !next.is_alphabetic()).filter(|word| !word.is_empty());
+    // The scripts of East Asia begin at this character, and put no space before a word.
+    let ends_word = |next: char| !next.is_alphabetic() || next >= '\u{2e80}';
+    let words = || plain.split(ends_word).filter(|word| !word.is_empty());
     let names_utc = |word: &str| {
         let names = ["UT", "UTC", "GMT", "Etc", "Zulu"];
         // Between spaces, `z` is a word of several languages.
@@ -68,7 +85,7 @@ fn find_zone(plain: &str) -> PlainZone {
     let ends_with_word =
         plain.chars().rfind(|it| it.is_alphanumeric()).is_some_and(char::is_alphabetic);
     let may_name_zone = |word| names_utc(word) || is_abbreviation(word) || word == "Time";
-    if ends_with_word && words().all(names_utc) {
+    if ends_with_word && words().next().is_some() && words().all(names_utc) {
         PlainZone::Utc
     } else if is_path || words().any(may_name_zone) {
         PlainZone::Other
@@ -138,6 +155,8 @@ mod tests {
             ("%F %T UTC + 3", "%z"),
             ("%F %T UTC\u{2013}5", "%z"),
             ("%F %T UTC\u{2212}05:00", "%z"),
+            ("%F %T UTC\u{ff0b}9", "%z"),
+            ("%F UTC+%H", "%z"),
             ("%FT%T.000-0500", "%z"),
             ("%Y-%m-%d-05:00", "%z"),
             ("%C%y-%m-%d", "%y reads"),
@@ -158,6 +177,10 @@ mod tests {
             ("%a %b %e %T UTC %Y", Utc),
             ("%F %T (GMT)", Utc),
             ("UTC %F %T", Utc),
+            ("UTC--%FT%H-%M-%S", Utc),
+            ("%F %T（UTC）", Utc),
+            ("%F %H時%M分UTC", Utc),
+            ("%Y年%m月%d日 %H時", Absent),
             ("%F %T (GMT Daylight Time)", Other),
             ("%F %T CET", Other),
             ("%F %T GMT 0300", Other),
