@@ -95,9 +95,11 @@ impl Attempts {
         self.begun.load(Relaxed)
     }
 
-    /// Records the result of the call. An error that permits a retry is no answer.
+    /// Records the result of the call. An error that permits a retry is no answer. Nor is any error after an earlier
+    /// attempt, because the leader may not have seen the refused one.
     pub fn finish<T>(&mut self, result: &Result<T, Error>) {
-        if result.as_ref().is_err_and(Error::retryable) {
+        let is_repeated = self.inherited > 0 || self.count() > 1;
+        if result.as_ref().is_err_and(|error| is_repeated || error.retryable()) {
             self.remember();
         } else {
             self.unanswered = None;
@@ -127,6 +129,10 @@ mod tests {
 
     const REQUEST: Bytes = Bytes::from_static(b"request");
 
+    fn refusal() -> Result<(), Error> {
+        Err(Error::InvalidRequest { message: String::new() })
+    }
+
     #[test]
     fn append_is_recognised_by_its_first_id() {
         let append = |id: &str, occurred_at_us| {
@@ -155,13 +161,17 @@ mod tests {
         let error = Error::Unreachable { endpoint: String::new(), message: String::new() };
         failed.finish::<()>(&Err(error));
 
+        let mut refused = calls.begin("Delete", REQUEST);
+        assert_eq!(refused.begin_next(), Attempt { call_id, number: 3 });
+        refused.finish(&refusal());
+
         let mut answered = calls.begin("Delete", REQUEST);
         let mut concurrent = calls.begin("Delete", REQUEST);
-        assert_eq!(answered.begin_next(), Attempt { call_id, number: 3 });
+        assert_eq!(answered.begin_next(), Attempt { call_id, number: 4 });
         assert_eq!(answered.count(), 1);
         assert_eq!(concurrent.begin_next().number, 1);
         answered.finish(&Ok(()));
-        concurrent.finish(&Ok(()));
+        concurrent.finish(&refusal());
         assert_eq!(calls.begin("Delete", REQUEST).begin_next().number, 1);
     }
 }

@@ -41,7 +41,8 @@ func (c *Client) retryNumbered(ctx context.Context, request any, send func(attem
 		counter.begun++
 		return send(fmt.Sprintf("%016x-%d", counter.callID, counter.begun), timeout)
 	})
-	if err != nil && (asError(err) == nil || isTransient(err)) {
+	// The leader may not have seen a refused attempt, so it could still execute an earlier one.
+	if err != nil && (counter.begun > 1 || asError(err) == nil || isTransient(err)) {
 		c.unanswered.set(identifyRequest(request), counter, unansweredCallsRemembered)
 	}
 	return err

@@ -8,7 +8,9 @@ import (
 	"testing"
 
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
 )
@@ -64,6 +66,19 @@ func TestRepeatedAppendContinuesTheNumbers(t *testing.T) {
 
 	must(client.AppendMany(t.Context(), unknown.Appends, nil))
 	equal(t, strings.HasSuffix(<-attempts, "-1"), true)
+}
+
+func TestRefusedRetryKeepsTheNumbers(t *testing.T) {
+	attempts := make(chan string, 3)
+	refused := recordAttempt(attempts, status.Error(codes.PermissionDenied, "revoked"))
+	client := scripted(t, recordAttempt(attempts, errBroken), refused, recordAttempt(attempts, nil))
+	request := &reckonv1.DeleteRequest{StreamId: "s"}
+	if _, err := Call(t.Context(), client, client.streams.Delete, request); err == nil {
+		t.Fatal("the retry was not refused")
+	}
+	must(Call(t.Context(), client, client.streams.Delete, request))
+	callID := receiveRetriedCall(t, attempts)
+	equal(t, <-attempts, callID+"-3")
 }
 
 func TestRetryOfItemHasTheNextNumber(t *testing.T) {

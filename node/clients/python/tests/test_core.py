@@ -114,11 +114,12 @@ def test_repeated_append_continues_the_numbers(error, raised):
     assert script.attempts[-1].endswith("-1")
 
 
-def test_unsent_repetition_keeps_the_call_id():
+@pytest.mark.parametrize("failure", [NotSentError("no connection"), DENIED])
+def test_failed_repetition_keeps_the_call_id(failure):
     script = Script()
-    for error in (BROKEN, NotSentError("no connection"), BROKEN):
+    for error in (BROKEN, failure, BROKEN):
         script.answers = [error]
-        with pytest.raises(reckon.UnavailableError):
+        with pytest.raises(reckon.ReckonError):
             script.store.delete_stream("s", expect="any")
     assert len({attempt.split("-")[0] for attempt in script.attempts}) == 1
 

@@ -15,6 +15,10 @@ export class Attempts {
     this.#callId = random.slice(0, 8) + random.slice(-8);
   }
 
+  get isRepeated(): boolean {
+    return this.#begun > 1;
+  }
+
   /** Returns the value for the header or the item of the next attempt. */
   beginNext(): string {
     return `${this.#callId}-${++this.#begun}`;

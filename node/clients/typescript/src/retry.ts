@@ -88,7 +88,8 @@ export function retryNumbered<T>(
   const attempts = connection.unanswered.begin(typeName, identity);
   const sendNext = (timeoutMs: number) => send({ signal, timeoutMs, attempt: attempts.beginNext() });
   return retry(connection, { signal }, sendNext).catch((error: unknown) => {
-    const isAnswer = error instanceof ReckonError && !error.retryable;
+    // The leader may not have seen a refused attempt, so it could still execute an earlier one.
+    const isAnswer = error instanceof ReckonError && !error.retryable && !attempts.isRepeated;
     if (!isAnswer) connection.unanswered.add(typeName, identity, attempts);
     throw error;
   });

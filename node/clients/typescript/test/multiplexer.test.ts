@@ -89,6 +89,14 @@ test("repeated call continues the numbers", async (t) => {
   assert.match(attempts[2] ?? "", /-1$/);
 });
 
+test("refused retry keeps the numbers", async (t) => {
+  const scripts = [{ error: BROKEN }, { error: refusal(status.PERMISSION_DENIED, "REVOKED") }, { answers: [{}] }];
+  const { store, attempts } = await scripted(t, v1.Streams.method.delete, scripts);
+  await assert.rejects(store.deleteStream("s", { expect: "any" }));
+  await store.deleteStream("s", { expect: "any" });
+  assert.equal(attempts[2], attempts[0]?.replace("-1", "-3"));
+});
+
 test("rebuilt append continues the numbers", async (t) => {
   const { store, attempts } = await scripted(t, v1.Streams.method.append, [() => first.abort(), { answers: [{}] }]);
   const first = new AbortController();

@@ -15,6 +15,9 @@ class Attempts:
         self._call_id = os.urandom(8).hex()
         self._begun = 0
 
+    def is_repeated(self) -> bool:
+        return self._begun > 1
+
     def begin_next(self) -> str:
         """Returns the value for the header or the item of the next attempt."""
         self._begun += 1

@@ -53,8 +53,8 @@ class Caller:
         try:
             return await self._retry(attempt)
         except ReckonError as error:
-            # An unsent call may itself repeat an unanswered one.
-            if may_have_effect or _is_transient(error):
+            # The leader may not have seen this attempt, so it could still execute an earlier one.
+            if may_have_effect or attempts.is_repeated():
                 self._unanswered.add(request, attempts)
             if not may_have_effect or _rules_out_earlier_attempts(error):
                 raise
