@@ -5966,6 +5966,10 @@ pub struct StatusResponse {
     /// With `replaced`: the id of the new store. Empty: this node has not read it from the backup location yet.
     #[prost(string, tag = "49")]
     pub successor: ::prost::alloc::string::String,
+    /// At its last check, this member reached the peer port of its leader, but not the client port, to which it forwards
+    /// appends. Nodes before version 0.2.5 never set it.
+    #[prost(bool, tag = "50")]
+    pub cannot_forward: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupAttempts {

@@ -442,14 +442,21 @@ async fn pass_connections(listener: tokio::net::TcpListener, endpoint: String) {
     }
 }
 
+async fn start_proxies(store: &Store, advertised: &Ports) -> JoinSet<()> {
+    let mut proxies = JoinSet::new();
+    for (node, port) in store.nodes.iter().zip(advertised.numbers) {
+        let listener = tokio::net::TcpListener::bind(("127.0.0.1", port)).await.unwrap();
+        proxies.spawn(pass_connections(listener, node.endpoint()));
+    }
+    proxies
+}
+
 #[tokio::test]
 async fn unreachable_client_port_of_leader_degrades_the_store() {
     let advertised = Ports::reserve();
     let mut store = Store::prepare(3, 3, &SHORT_INTERVALS);
-    let mut proxies = JoinSet::new();
+    let mut proxies = start_proxies(&store, &advertised).await;
     for (node, port) in store.nodes.iter_mut().zip(advertised.numbers) {
-        let listener = tokio::net::TcpListener::bind(("127.0.0.1", port)).await.unwrap();
-        proxies.spawn(pass_connections(listener, node.endpoint()));
         node.set(&format!("advertise.client=127.0.0.1:{port}"));
         node.start();
     }
@@ -458,12 +465,18 @@ async fn unreachable_client_port_of_leader_degrades_the_store() {
     }
 
     proxies.shutdown().await;
-    eventually("a follower names the client address of the leader", || async {
-        let leader = store.ready().await;
-        let report = check(&store.nodes[(leader + 1) % 3], &[CheckKind::LeaderConsensus]).await;
-        let report = report.ok().filter(|it| it.result() == ConsistencyResult::Degraded)?;
-        let expected = format!("cannot connect to 127.0.0.1:{}", advertised.numbers[leader]);
-        report.checks[0].message.contains(&expected).then_some(())
-    })
-    .await;
+    // The operator asks only the leader.
+    for node in &store.nodes {
+        eventually("the check names the client address of the leader", || async {
+            let leader = store.ready().await;
+            let report = check(node, &[CheckKind::LeaderConsensus]).await;
+            let report = report.ok().filter(|it| it.result() == ConsistencyResult::Degraded)?;
+            let expected = format!("cannot connect to 127.0.0.1:{}", advertised.numbers[leader]);
+            report.checks[0].message.contains(&expected).then_some(())
+        })
+        .await;
+    }
+
+    let _proxies = start_proxies(&store, &advertised).await;
+    wait_for_result(&store.nodes[store.ready().await], ConsistencyResult::Healthy).await;
 }

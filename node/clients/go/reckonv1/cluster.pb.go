@@ -739,7 +739,10 @@ type StatusResponse struct {
 	// Unless it is intact, the member abstains from elections, and `stall` names the cause.
 	FolderState FolderState `protobuf:"varint,48,opt,name=folder_state,json=folderState,proto3,enum=reckon.v1.FolderState" json:"folder_state,omitempty"`
 	// With `replaced`: the id of the new store. Empty: this node has not read it from the backup location yet.
-	Successor     string `protobuf:"bytes,49,opt,name=successor,proto3" json:"successor,omitempty"`
+	Successor string `protobuf:"bytes,49,opt,name=successor,proto3" json:"successor,omitempty"`
+	// At its last check, this member reached the peer port of its leader, but not the client port, to which it forwards
+	// appends. Nodes before version 0.2.5 never set it.
+	CannotForward bool `protobuf:"varint,50,opt,name=cannot_forward,json=cannotForward,proto3" json:"cannot_forward,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1094,6 +1097,13 @@ func (x *StatusResponse) GetSuccessor() string {
 		return x.Successor
 	}
 	return ""
+}
+
+func (x *StatusResponse) GetCannotForward() bool {
+	if x != nil {
+		return x.CannotForward
+	}
+	return false
 }
 
 type BackupAttempts struct {
@@ -4076,7 +4086,7 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x16AllocateNodeIdResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\x0f\n" +
-	"\rStatusRequest\"\xab\x0f\n" +
+	"\rStatusRequest\"\xd2\x0f\n" +
 	"\x0eStatusResponse\x12\x1b\n" +
 	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x1d\n" +
@@ -4129,7 +4139,8 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x06origin\x18. \x01(\v2\x17.reckon.v1.OriginStatusH\aR\x06origin\x88\x01\x01\x128\n" +
 	"\abackups\x18/ \x01(\v2\x19.reckon.v1.BackupAttemptsH\bR\abackups\x88\x01\x01\x129\n" +
 	"\ffolder_state\x180 \x01(\x0e2\x16.reckon.v1.FolderStateR\vfolderState\x12\x1c\n" +
-	"\tsuccessor\x181 \x01(\tR\tsuccessor\x1a8\n" +
+	"\tsuccessor\x181 \x01(\tR\tsuccessor\x12%\n" +
+	"\x0ecannot_forward\x182 \x01(\bR\rcannotForward\x1a8\n" +
 	"\n" +
 	"BytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +

@@ -10,12 +10,12 @@ use reckon_api::v1::{self, CheckKind, ConsistencyResult};
 use reckon_base::limits;
 use reckon_base::metrics::HealthMetrics;
 use reckon_member::node::Node;
-use reckon_raft::Member;
 use reckon_raft::network::Connections;
+use reckon_raft::{Member, PeerNode};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, timeout};
 
-use crate::judgement::{self, CHECKS, CheckTiming, MemberAnswer, Observer, UnreachedLeader};
+use crate::judgement::{self, CHECKS, CheckTiming, MemberAnswer, Observer};
 use crate::settings::Settings;
 
 /// The report of all checks.
@@ -56,8 +56,13 @@ impl Checker {
         let mut settings = self.shared.settings.clone();
         loop {
             let began = Instant::now();
-            let interval = settings.borrow_and_update().consistency_interval;
-            self.check(&member, &CHECKS).await;
+            let mut interval = settings.borrow_and_update().consistency_interval;
+            let (_report, unreached_term) = self.run_checks(&member, &CHECKS).await;
+            self.shared.node.record_unreached_leader(unreached_term);
+            if unreached_term.is_some() {
+                // The checks of the other members report this until the next round.
+                interval = Duration::from_millis(limits::CONSISTENCY_INTERVAL_MS_MIN);
+            }
             if !crate::wait_for_next_round(&self.shared.node, &mut settings, began + interval).await
             {
                 return;
@@ -67,14 +72,27 @@ impl Checker {
 
     /// Runs a check now. Keeps the report as the last one if it covers all checks.
     pub async fn check(&self, member: &Member, wanted: &[CheckKind]) -> Report {
+        self.run_checks(member, wanted).await.0
+    }
+
+    /// Also returns the term of a leader to which this node cannot forward appends.
+    async fn run_checks(&self, member: &Member, wanted: &[CheckKind]) -> (Report, Option<u64>) {
         let _one_at_a_time = self.shared.running.lock().await;
         let (at_us, began) = ((self.shared.node.environment().clock)(), Instant::now());
         let membership = member.membership();
-        let (answers, unreached_leader) = tokio::join!(
+        let (mut answers, unreached_leader) = tokio::join!(
             biased;
             self.request_all(member, &membership),
             self.find_unreached_leader(member)
         );
+        let unreached_term = match unreached_leader {
+            Some(leader) => self.confirm_unreached(leader, &answers).await,
+            None => None,
+        };
+        let own = answers.iter_mut().find(|it| it.member.node_id == member.identity().node_id);
+        if let Some(MemberAnswer { answer: Ok(status), .. }) = own {
+            status.cannot_forward = unreached_term == Some(status.term);
+        }
         record_held_indexes(member, &answers);
         let took = began.elapsed();
         let duration_us = u64::try_from(took.as_micros()).unwrap_or(u64::MAX);
@@ -83,7 +101,6 @@ impl Checker {
             node_id: identity.node_id,
             cluster_id: identity.cluster_id.clone(),
             epoch: identity.epoch,
-            unreached_leader,
         };
         let timing = CheckTiming { at_us, duration_us };
         let report = judgement::judge(&observer, &membership, &answers, wanted, timing);
@@ -93,7 +110,7 @@ impl Checker {
             self.shared.metrics.record_check(report.result(), took, time_ahead);
             self.publish(&report);
         }
-        report
+        (report, unreached_term)
     }
 
     /// Requests the status of all members with their sizes, also of read replicas.
@@ -189,12 +206,27 @@ impl Checker {
     }
 
     /// The leader, if its client port accepts no connection of this node. A call would also fail under mere load.
-    async fn find_unreached_leader(&self, member: &Member) -> Option<UnreachedLeader> {
+    async fn find_unreached_leader(&self, member: &Member) -> Option<(u64, PeerNode)> {
         let (node_id, leader) = member.other_leader()?;
-        let connecting = self.shared.node.environment().dial.reach(&leader.client_address);
-        let connected = timeout(limits::CONSISTENCY_ANSWER_TIMEOUT, connecting).await;
-        let unreached = UnreachedLeader { node_id, client_address: leader.client_address };
-        (!matches!(connected, Ok(Ok(())))).then_some(unreached)
+        (!self.reaches(&leader.client_address).await).then_some((node_id, leader))
+    }
+
+    /// The term of an unreached leader, if only its client port fails, and does so again. A silent leader is a finding
+    /// of its own. Without DNS no port accepts a new connection, but the open ones still forward.
+    async fn confirm_unreached(
+        &self,
+        (node_id, leader): (u64, PeerNode),
+        answers: &[MemberAnswer],
+    ) -> Option<u64> {
+        let mut statuses = answers.iter().filter_map(|it| it.answer.as_ref().ok());
+        let status = statuses.find(|it| it.node_id == node_id && it.role() == v1::Role::Leader)?;
+        let (peer, client) = tokio::join!(biased; self.reaches(&leader.peer_address), self.reaches(&leader.client_address));
+        (peer && !client).then_some(status.term)
+    }
+
+    async fn reaches(&self, address: &str) -> bool {
+        let connecting = self.shared.node.environment().dial.reach(address);
+        matches!(timeout(limits::CONSISTENCY_ANSWER_TIMEOUT, connecting).await, Ok(Ok(())))
     }
 
     async fn request_status(&self, address: &str) -> Result<v1::StatusResponse, String> {

@@ -13,7 +13,7 @@ mod status;
 
 use std::path::Path;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 pub use error::NodeError;
@@ -111,6 +111,8 @@ pub(crate) struct Shared {
     keys: LocalKeys,
     continuous_backup: watch::Sender<Option<v1::ContinuousBackupStatus>>,
     backups: watch::Sender<Option<v1::BackupAttempts>>,
+    /// The term whose leader has a client port that this node cannot reach; 0: none.
+    unreached_term: AtomicU64,
 }
 
 /// Why a node could not start.
@@ -173,6 +175,7 @@ impl Node {
                     keys: LocalKeys::default(),
                     continuous_backup: watch::Sender::default(),
                     backups: watch::Sender::default(),
+                    unreached_term: AtomicU64::new(0),
                 }),
             };
             let Some(identity) = known else {
@@ -240,6 +243,16 @@ impl Node {
                 None => attempts.succeeded_us = begun_us,
             }
         });
+    }
+
+    /// Records for the status that this node cannot forward appends to the leader of a term. `None`: it can.
+    pub fn record_unreached_leader(&self, term: Option<u64>) {
+        self.shared.unreached_term.store(term.unwrap_or(0), Ordering::Relaxed);
+    }
+
+    /// Whether the recorded leader is that of this term.
+    fn cannot_forward(&self, term: u64) -> bool {
+        term != 0 && self.shared.unreached_term.load(Ordering::Relaxed) == term
     }
 
     /// Opens a location of backups. Does not connect yet, but may read files.

@@ -13,7 +13,7 @@ pub use capacity::omits_append_room;
 use reckon_api::v1::check::Data;
 use reckon_api::v1::{self, CheckKind, ConsistencyResult, LeaderReport, LogReport, Role};
 use reckon_base::limits;
-pub use views::{MemberAnswer, Observer, UnreachedLeader};
+pub use views::{MemberAnswer, Observer};
 use views::{Regressed, Views, join_ids, name_members};
 
 /// All checks, in the order of the report.
@@ -46,7 +46,7 @@ pub fn judge(
         .map(|kind| {
             let Verdict { status, message, data } = match kind {
                 CheckKind::MembershipConsensus => membership_consensus(&views, observer),
-                CheckKind::LeaderConsensus => leader_consensus(&views, observer),
+                CheckKind::LeaderConsensus => leader_consensus(&views, membership),
                 CheckKind::LogConsistency => log_consistency(&views, timing.at_us),
                 CheckKind::Quorum => quorum(&views, membership),
                 CheckKind::Unspecified => Verdict::default(),
@@ -212,7 +212,7 @@ fn membership_consensus(views: &Views<'_>, observer: &Observer) -> Verdict {
     findings.verdict(healthy, Data::Membership(data))
 }
 
-fn leader_consensus(views: &Views<'_>, observer: &Observer) -> Verdict {
+fn leader_consensus(views: &Views<'_>, membership: &v1::Membership) -> Verdict {
     let mut findings = Findings::default();
     let reports: Vec<LeaderReport> = views
         .answered
@@ -264,12 +264,16 @@ fn leader_consensus(views: &Views<'_>, observer: &Observer) -> Verdict {
         }
         if !reports.iter().any(|report| report.node_id == leader_id) {
             findings.degraded(format!("the leader, member {leader_id}, does not answer this node"));
-        } else if let Some(UnreachedLeader { node_id, client_address }) = &observer.unreached_leader
-            && *node_id == leader_id
+        }
+        let cut_off = views.answered.iter().filter(|view| view.cannot_forward && view.term == term);
+        let cut_off: Vec<u64> = cut_off.map(|view| view.node_id).collect();
+        if let Some(leader) = membership.members.iter().find(|member| member.node_id == leader_id)
+            && !cut_off.is_empty()
         {
             findings.degraded(format!(
-                "this node cannot connect to {client_address}, the client address of leader {leader_id}, so it cannot \
-                 forward appends"
+                "{} cannot connect to {}, the client address of leader {leader_id}, to forward appends",
+                name_members(&cut_off),
+                leader.client_address
             ));
         }
     }

@@ -88,12 +88,7 @@ impl Store {
     }
 
     fn judge_at(&self, at_us: u64) -> v1::ConsistencyReport {
-        let observer = Observer {
-            node_id: 1,
-            cluster_id: CLUSTER.to_owned(),
-            epoch: 1,
-            unreached_leader: None,
-        };
+        let observer = Observer { node_id: 1, cluster_id: CLUSTER.to_owned(), epoch: 1 };
         let timing = CheckTiming { at_us, duration_us: 0 };
         judge(&observer, &self.membership, &self.answers, &CHECKS, timing)
     }
@@ -592,8 +587,7 @@ proptest! {
 #[test]
 fn only_the_wanted_checks_run() {
     let store = Store::healthy().without(2).without(3);
-    let observer =
-        Observer { node_id: 1, cluster_id: CLUSTER.to_owned(), epoch: 1, unreached_leader: None };
+    let observer = Observer { node_id: 1, cluster_id: CLUSTER.to_owned(), epoch: 1 };
     let wanted = [CheckKind::LogConsistency];
     let timing = CheckTiming { at_us: 7, duration_us: 3 };
     let report = judge(&observer, &store.membership, &store.answers, &wanted, timing);
@@ -651,8 +645,7 @@ fn stalled_voter_is_named_and_gives_no_margin() {
     let stall =
         v1::Stall { cause: v1::StallCause::NoLeader.into(), message: "the cause".to_owned() };
     answers[2].answer = Ok(v1::StatusResponse { stall: Some(stall), ready: false, ..status(3) });
-    let observer =
-        Observer { node_id: 1, cluster_id: CLUSTER.to_owned(), epoch: 1, unreached_leader: None };
+    let observer = Observer { node_id: 1, cluster_id: CLUSTER.to_owned(), epoch: 1 };
     let report = judge(&observer, &membership, &answers, &CHECKS, CheckTiming::default());
     assert_eq!(report.result(), ConsistencyResult::Degraded);
     assert_eq!(report.checks[0].message, "member 3 cannot advance: the cause");

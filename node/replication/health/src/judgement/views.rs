@@ -11,14 +11,6 @@ pub struct Observer {
     pub node_id: u64,
     pub cluster_id: String,
     pub epoch: u64,
-    pub unreached_leader: Option<UnreachedLeader>,
-}
-
-/// A leader to whose client port the observer cannot connect.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct UnreachedLeader {
-    pub node_id: u64,
-    pub client_address: String,
 }
 
 /// A member and its answer to the request for its status.

@@ -52,6 +52,7 @@ impl Node {
             // Read before the log, which may be incomplete until the abstention ends.
             status.set_folder_state(member.abstention().folder_state());
             describe_member(&member, &mut status);
+            status.cannot_forward = self.cannot_forward(status.term);
             // A member that starts, or installs a checkpoint, is expected to lack entries.
             let stall = member.advance().stall();
             let stall =
