@@ -37,6 +37,9 @@ impl FromStr for TimeFormat {
         {
             return Err("an offset as plain text would be ignored; write %z or %:z".to_owned());
         }
+        if plain_texts.iter().copied().any(names_half_of_day) {
+            return Err("AM or PM as plain text would be ignored; write %I and %p, which reads only these two words".to_owned());
+        }
         let plain_zone = plain_texts.into_iter().map(find_zone).fold(PlainZone::Absent, Ord::max);
         Ok(Self { text: text.to_owned(), plain_zone })
     }
@@ -69,10 +72,17 @@ fn has_signed_number(plain: &str) -> bool {
     after_signs.any(|rest| rest.trim_start().starts_with(|first: char| first.is_ascii_digit()))
 }
 
+fn names_half_of_day(plain: &str) -> bool {
+    // `am` is also a German word.
+    let is_english = |word: &str| matches!(word, "AM" | "PM" | "pm" | "a.m." | "p.m.");
+    let asian = ["午前", "午後", "上午", "下午", "오전", "오후"];
+    plain.split_whitespace().any(is_english) || asian.iter().any(|word| plain.contains(word))
+}
+
 fn find_zone(plain: &str) -> PlainZone {
-    // The scripts of East Asia begin at this character, and put no space before a word.
-    let ends_word = |next: char| !next.is_alphabetic() || next >= '\u{2e80}';
-    let words = || plain.split(ends_word).filter(|word| !word.is_empty());
+    // Chinese, Japanese and Korean write a unit behind each number, and no space behind that.
+    let plain = plain.trim_start_matches(|unit| "年月日時时点分秒년월일시분초".contains(unit));
+    let words = || plain.split(|next: char| !next.is_alphabetic()).filter(|word| !word.is_empty());
     let names_utc = |word: &str| {
         let names = ["UT", "UTC", "GMT", "Etc", "Zulu"];
         // Between spaces, `z` is a word of several languages.
@@ -84,8 +94,11 @@ fn find_zone(plain: &str) -> PlainZone {
     // A number behind the name may be an offset.
     let ends_with_word =
         plain.chars().rfind(|it| it.is_alphanumeric()).is_some_and(char::is_alphabetic);
-    let may_name_zone = |word| names_utc(word) || is_abbreviation(word) || word == "Time";
-    if ends_with_word && words().next().is_some() && words().all(names_utc) {
+    let may_name_zone = |word: &str| {
+        let mut latin_parts = word.split(|letter: char| !letter.is_ascii());
+        names_utc(word) || word == "Time" || latin_parts.any(is_abbreviation)
+    };
+    if ends_with_word && words().all(names_utc) {
         PlainZone::Utc
     } else if is_path || words().any(may_name_zone) {
         PlainZone::Other
@@ -145,6 +158,8 @@ mod tests {
             ("%F %H:%M:%s", "%s reads"),
             ("%F %I:%M", "%p"),
             ("%F %H:%M %p", "%p"),
+            ("%D %H:%M PM", "%p"),
+            ("%Y/%m/%d 午後%H:%M", "%p"),
             ("%FT%T+00:00", "%z"),
             ("%FT%T-05", "%z"),
             ("%FT%R:00-05", "%z"),
@@ -183,6 +198,8 @@ mod tests {
             ("%Y年%m月%d日 %H時", Absent),
             ("%F %T (GMT Daylight Time)", Other),
             ("%F %T CET", Other),
+            ("%F %T GMT 夏令时", Other),
+            ("%F %T UTC东八区", Other),
             ("%F %T GMT 0300", Other),
             ("%F %T Eastern Standard Time", Other),
             ("%F %T Asia/Tokyo", Other),
