@@ -407,7 +407,8 @@ const fn hint_for_reason(reason: Reason) -> Option<&'static str> {
         }
         Reason::StreamNotFound => "`reckon streams` lists all streams",
         Reason::NoQuorum | Reason::NotLeader => {
-            "too few voters answer, or an election is in progress: `reckon status` shows which nodes answer"
+            "too few voters answer, an election is in progress, or the leader's client port is blocked: `reckon status` \
+             shows which nodes answer"
         }
         Reason::NotInitialised => {
             "the store is not formed yet: `reckon discover` shows which nodes find each other"
@@ -433,7 +434,9 @@ const fn hint_for_reason(reason: Reason) -> Option<&'static str> {
         Reason::FeatureLevel => {
             "`reckon status` shows the version and feature level of each node; upgrade the older ones"
         }
-        Reason::DiskFull => "delete or truncate streams, or enlarge the store's volumes",
+        Reason::DiskFull => {
+            "enlarge the store's volumes, or delete or truncate streams unless that is refused too"
+        }
         _ => return None,
     })
 }

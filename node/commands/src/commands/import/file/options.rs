@@ -33,7 +33,7 @@ pub struct ReadOptions {
     /// The zone of times that have none, such as UTC, +02:00 or Europe/Berlin.
     #[arg(long, value_name = "ZONE", allow_hyphen_values = true, value_parser = parse_zone)]
     pub time_zone: Option<TimeZone>,
-    /// The form of times that are not in ISO 8601, as for strftime, such as '%d/%m/%Y %H:%M'.
+    /// The form of times that are not in ISO 8601, as for strftime, such as '%d/%m/%Y %H:%M'. %{TEXT} skips a text.
     #[arg(long, value_name = "FORMAT")]
     pub time_format: Option<TimeFormat>,
     /// Store the content of data and metadata that are strings with JSON or with the hexadecimal form of bytea.

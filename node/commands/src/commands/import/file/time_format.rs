@@ -1,115 +1,129 @@
-//! The value of `--time-format`. jiff accepts formats with which it would read a wrong time: it ignores a zone in the
-//! plain text of a format, and takes the last of two values for a field.
+//! The value of `--time-format`. jiff accepts formats with which it would read a wrong time: it takes the last of two
+//! values for a field, and skips plain text such as `EST` or `PM`. So plain text must be known to be harmless, or be
+//! marked with `%{…}`.
 
 use std::str::FromStr;
+
+use super::fault::quoted;
+
+/// The specifiers that jiff can read.
+const SPECIFIERS: &str = "%AaBbCDdeFfGgHhIjklMmNnPpQRSsTtUuVWwYyz";
+/// What may stand between `%` and the letter of a specifier, besides digits.
+const FLAGS: &str = "_-^#.:";
+const SEPARATORS: &str = ".,:;/\\_|@'\"()[]、，：（）";
+/// Chinese, Japanese and Korean write a unit behind each number, and no space behind that.
+const UNITS: &str = "年月日時时点分秒년월일시분초";
+const FILLERS: [&str; 11] = ["T", "t", "W", "-W", "h", "m", "s", "at", "um", "Uhr", "à"];
+const NAMES_OF_UTC: [&str; 6] = ["Z", "UT", "UTC", "utc", "GMT", "Zulu"];
 
 /// A checked format of strftime.
 #[derive(Debug, Clone)]
 pub struct TimeFormat {
+    /// The format for jiff, without `%{` and `}`.
     pub text: String,
-    pub plain_zone: PlainZone,
+    /// Whether its plain text names UTC.
+    pub is_utc: bool,
+    pub has_marked_text: bool,
 }
 
-/// The zone that the plain text of a format names. A later variant has precedence.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum PlainZone {
-    Absent,
-    Utc,
-    /// An abbreviation such as `EST`, or a name such as `Asia/Tokyo`.
-    Other,
+/// The parts of a format, each kind in its order.
+#[derive(Default)]
+struct Parts<'a> {
+    /// The format for jiff.
+    text: String,
+    /// The letters of the specifiers.
+    specifiers: String,
+    plain_texts: Vec<&'a str>,
+    has_marked_text: bool,
 }
 
 impl FromStr for TimeFormat {
     /// A message for the user.
     type Err = String;
 
-    fn from_str(text: &str) -> Result<Self, String> {
-        let unescaped = text.replace("%%", " ");
-        let (specifiers, plain_texts) = split(&unescaped);
-        check_specifiers(&specifiers)?;
-        let reads_offset_as_hour = |(plain, next): (&&str, &char)| {
-            *next == 'H'
-                && plain.trim_end().ends_with(is_sign)
-                && find_zone(plain) == PlainZone::Utc
-        };
-        if plain_texts.iter().copied().any(has_signed_number)
-            || plain_texts.iter().zip(&specifiers).any(reads_offset_as_hour)
-        {
-            return Err("an offset as plain text would be ignored; write %z or %:z".to_owned());
+    fn from_str(format: &str) -> Result<Self, String> {
+        let parts = split(format)?;
+        check_specifiers(&parts.specifiers)?;
+        let mut is_utc = false;
+        for plain in parts.plain_texts {
+            is_utc |= names_utc(plain)?;
         }
-        if plain_texts.iter().copied().any(names_half_of_day) {
-            return Err("AM or PM as plain text would be ignored; write %I and %p, which reads only these two words".to_owned());
+        // In `GMT%{+9}`, the marked text changes the zone.
+        if is_utc && parts.has_marked_text && !parts.specifiers.contains(['z', 's']) {
+            return Err("the text in %{…} may change the zone; put the name of UTC in %{…} too, and give the offset with \
+                        --time-zone"
+                .to_owned());
         }
-        let plain_zone = plain_texts.into_iter().map(find_zone).fold(PlainZone::Absent, Ord::max);
-        Ok(Self { text: text.to_owned(), plain_zone })
+        Ok(Self { text: parts.text, is_utc, has_marked_text: parts.has_marked_text })
     }
 }
 
-/// The letters of the specifiers without their flags, and the plain texts around them.
-fn split(format: &str) -> (Vec<char>, Vec<&str>) {
-    let mut parts = format.split('%');
-    let mut specifiers = Vec::new();
-    let mut plain_texts = Vec::from_iter(parts.next());
-    for part in parts {
-        let mut rest = part.trim_start_matches(|flag: char| !flag.is_ascii_alphabetic()).chars();
-        specifiers.extend(rest.next());
-        plain_texts.push(rest.as_str());
+fn split(mut format: &str) -> Result<Parts<'_>, String> {
+    let mut parts = Parts::default();
+    while let Some((plain, rest)) = format.split_once('%') {
+        parts.text.push_str(plain);
+        parts.plain_texts.push(plain);
+        if let Some(marked) = rest.strip_prefix('{') {
+            let (marked, rest) = marked.split_once('}').ok_or("%{ lacks its }")?;
+            parts.text.push_str(&marked.replace('%', "%%"));
+            parts.has_marked_text = true;
+            format = rest;
+        } else {
+            let is_flag = |flag: char| flag.is_ascii_digit() || FLAGS.contains(flag);
+            let mut letters = rest.trim_start_matches(is_flag).chars();
+            parts.specifiers.push(letters.next().ok_or("the last % lacks its letter")?);
+            format = letters.as_str();
+            parts.text.push('%');
+            parts.text.push_str(&rest[..rest.len() - format.len()]);
+        }
     }
-    (specifiers, plain_texts)
+    parts.text.push_str(format);
+    parts.plain_texts.push(format);
+    Ok(parts)
 }
 
-/// Plus, minus and the dashes, also in their small and full-width forms.
-const fn is_sign(sign: char) -> bool {
-    matches!(
-        sign,
-        '+' | '-' | '\u{2010}'
-            ..='\u{2015}' | '\u{2212}' | '\u{fe62}' | '\u{fe63}' | '\u{ff0b}' | '\u{ff0d}'
+/// Whether a plain text names UTC. Refuses one that may say anything else about the time.
+fn names_utc(plain: &str) -> Result<bool, String> {
+    // Between spaces, `z` is a word of several languages.
+    if plain == "z" {
+        return Ok(true);
+    }
+    let mut is_utc = false;
+    let without_area = plain.replace("Etc/", "");
+    for word in without_area.split(|next: char| next.is_whitespace() || SEPARATORS.contains(next)) {
+        let word = word.trim_matches(|outer: char| outer == '0' || UNITS.contains(outer));
+        if NAMES_OF_UTC.contains(&word) {
+            is_utc = true;
+        } else if !FILLERS.contains(&word) && !word.chars().all(|dash| dash == '-') {
+            return Err(describe_unknown(plain.trim()));
+        }
+    }
+    Ok(is_utc)
+}
+
+fn describe_unknown(plain: &str) -> String {
+    format!(
+        "{} is plain text, which would be ignored. %z or %:z reads an offset, %Q a name such as Asia/Tokyo, and %p the \
+         English AM or PM; convert a file with other words for these two. If the text says nothing about the time, \
+         write {}. If it names a zone, do the same and give its offset with --time-zone",
+        quoted(plain),
+        quoted(&format!("%{{{plain}}}"))
     )
 }
 
-fn has_signed_number(plain: &str) -> bool {
-    let mut after_signs = plain.split(is_sign).skip(1);
-    after_signs.any(|rest| rest.trim_start().starts_with(|first: char| first.is_ascii_digit()))
-}
-
-fn names_half_of_day(plain: &str) -> bool {
-    // `am` is also a German word.
-    let is_english = |word: &str| matches!(word, "AM" | "PM" | "pm" | "a.m." | "p.m.");
-    let asian = ["午前", "午後", "上午", "下午", "오전", "오후"];
-    plain.split_whitespace().any(is_english) || asian.iter().any(|word| plain.contains(word))
-}
-
-fn find_zone(plain: &str) -> PlainZone {
-    // Chinese, Japanese and Korean write a unit behind each number, and no space behind that.
-    let plain = plain.trim_start_matches(|unit| "年月日時时点分秒년월일시분초".contains(unit));
-    let words = || plain.split(|next: char| !next.is_alphabetic()).filter(|word| !word.is_empty());
-    let names_utc = |word: &str| {
-        let names = ["UT", "UTC", "GMT", "Etc", "Zulu"];
-        // Between spaces, `z` is a word of several languages.
-        word == "Z" || plain == "z" || names.iter().any(|name| word.eq_ignore_ascii_case(name))
-    };
-    let is_abbreviation =
-        |word: &str| word.len() > 1 && word.bytes().all(|letter| letter.is_ascii_uppercase());
-    let is_path = plain.contains('/') && words().count() > 1;
-    // A number behind the name may be an offset.
-    let ends_with_word =
-        plain.chars().rfind(|it| it.is_alphanumeric()).is_some_and(char::is_alphabetic);
-    let may_name_zone = |word: &str| {
-        let mut latin_parts = word.split(|letter: char| !letter.is_ascii());
-        names_utc(word) || word == "Time" || latin_parts.any(is_abbreviation)
-    };
-    if ends_with_word && words().all(names_utc) {
-        PlainZone::Utc
-    } else if is_path || words().any(may_name_zone) {
-        PlainZone::Other
-    } else {
-        PlainZone::Absent
-    }
-}
-
-fn check_specifiers(specifiers: &[char]) -> Result<(), String> {
+fn check_specifiers(specifiers: &str) -> Result<(), String> {
     let mut read = String::new();
-    for &specifier in specifiers {
+    for specifier in specifiers.chars() {
+        if specifier == 'Z' {
+            return Err("%Z cannot be read, because an abbreviation can mean several zones; write it as in %{EST}, and \
+                        give its offset with --time-zone"
+                .to_owned());
+        }
+        if !SPECIFIERS.contains(specifier) {
+            return Err(format!(
+                "%{specifier} cannot be read; use specifiers such as those of %Y-%m-%d %H:%M:%S"
+            ));
+        }
         let fields = name_fields(specifier);
         if fields.chars().any(|field| read.contains(field)) {
             return Err(format!(
@@ -119,8 +133,7 @@ fn check_specifiers(specifiers: &[char]) -> Result<(), String> {
         }
         read.push_str(fields);
     }
-    let has_any = |letters: &str| specifiers.iter().any(|specifier| letters.contains(*specifier));
-    if has_any("Il") != has_any("pP") {
+    if specifiers.contains(['I', 'l']) != specifiers.contains(['p', 'P']) {
         return Err(
             "an hour from 1 to 12 needs both %I and %p, and one from 0 to 23 only %H".to_owned()
         );
@@ -134,6 +147,7 @@ const fn name_fields(specifier: char) -> &'static str {
         'Y' | 'y' | 'C' | 'G' | 'g' => "Y",
         'm' | 'b' | 'B' | 'h' => "m",
         'd' | 'e' => "d",
+        'j' => "md",
         'H' | 'I' | 'k' | 'l' => "H",
         'M' => "M",
         'S' => "S",
@@ -156,25 +170,17 @@ mod tests {
             ("%e %b %Y %H:%-m", "%m reads"),
             ("%F %T.%S", "%S reads"),
             ("%F %H:%M:%s", "%s reads"),
+            ("%C%y-%m-%d", "%y reads"),
+            ("%Y-%m-%j", "%j reads"),
             ("%F %I:%M", "%p"),
             ("%F %H:%M %p", "%p"),
-            ("%D %H:%M PM", "%p"),
-            ("%Y/%m/%d 午後%H:%M", "%p"),
-            ("%FT%T+00:00", "%z"),
-            ("%FT%T-05", "%z"),
-            ("%FT%R:00-05", "%z"),
-            ("%F %T -0500", "%z"),
-            ("%a %b %e %T +0100 %Y", "%z"),
-            ("%a %b %d %Y %T GMT-0500 (EST)", "%z"),
-            ("%F %T UTC+2", "%z"),
-            ("%F %T UTC + 3", "%z"),
-            ("%F %T UTC\u{2013}5", "%z"),
-            ("%F %T UTC\u{2212}05:00", "%z"),
-            ("%F %T UTC\u{ff0b}9", "%z"),
-            ("%F UTC+%H", "%z"),
-            ("%FT%T.000-0500", "%z"),
-            ("%Y-%m-%d-05:00", "%z"),
-            ("%C%y-%m-%d", "%y reads"),
+            ("%F %T %Z", "%{EST}"),
+            ("%c", "%c cannot be read"),
+            ("%F %時", "%時 cannot be read"),
+            ("%F %-", "lacks its letter"),
+            ("%F %T %{JST", "lacks its }"),
+            ("%F %T GMT%{+9}", "may change the zone"),
+            ("%F %T GMT %{夏令时}", "may change the zone"),
         ] {
             let refusal = format.parse::<TimeFormat>().unwrap_err();
             assert!(refusal.contains(expected), "{format}: {refusal}");
@@ -182,35 +188,64 @@ mod tests {
     }
 
     #[test]
-    fn zone_is_found_anywhere_in_plain_text() {
-        use PlainZone::{Absent, Other, Utc};
-        for (format, zone) in [
-            ("%FT%TZ", Utc),
-            ("%FT%T%.fz", Utc),
-            ("%FT%T.000Z", Utc),
-            ("%FT%TZ[Etc/UTC]", Utc),
-            ("%a %b %e %T UTC %Y", Utc),
-            ("%F %T (GMT)", Utc),
-            ("UTC %F %T", Utc),
-            ("UTC--%FT%H-%M-%S", Utc),
-            ("%F %T（UTC）", Utc),
-            ("%F %H時%M分UTC", Utc),
-            ("%Y年%m月%d日 %H時", Absent),
-            ("%F %T (GMT Daylight Time)", Other),
-            ("%F %T CET", Other),
-            ("%F %T GMT 夏令时", Other),
-            ("%F %T UTC东八区", Other),
-            ("%F %T GMT 0300", Other),
-            ("%F %T Eastern Standard Time", Other),
-            ("%F %T Asia/Tokyo", Other),
-            ("%a, %d %b %Y %T%.3f %:z", Absent),
-            ("%D %I:%M %p", Absent),
-            ("%Y%m%d 100%%d", Absent),
-            ("%s%.f", Absent),
-            ("%d/%m/%Y at %Hh%M", Absent),
-            ("%d.%m.%Y z %R Uhr", Absent),
+    fn unknown_text_must_be_marked() {
+        for text in [
+            "PM",
+            "(PM)",
+            "午後",
+            "時半",
+            ":30",
+            "+00:00",
+            "-05",
+            ".000-0500",
+            "GMT-0500 (EST)",
+            "UTC + 3",
+            "UTC\u{2212}05:00",
+            "UTC\u{ff0b}9",
+            "UTC+",
+            "GMT 0300",
+            "(GMT Daylight Time)",
+            "GMT 夏令时",
+            "UTC东八区",
+            "ＵＴＣ",
+            "協定世界時",
+            "日本時間",
+            "CET",
+            "МСК",
+            "Asia/Tokyo",
+            "Etc/GMT+9",
+            "z",
         ] {
-            assert_eq!(format.parse::<TimeFormat>().unwrap().plain_zone, zone, "{format}");
+            let refusal = format!("%F %H {text}").parse::<TimeFormat>().unwrap_err();
+            assert!(refusal.contains(&format!("write `%{{{text}}}`")), "{refusal}");
+            let marked: TimeFormat = format!("%F %H %{{{text}}}").parse().unwrap();
+            assert_eq!((marked.text, marked.is_utc), (format!("%F %H {text}"), false));
+        }
+    }
+
+    #[test]
+    fn harmless_text_needs_no_mark() {
+        for (format, is_utc) in [
+            ("%FT%TZ", true),
+            ("%FT%T%.fz", true),
+            ("%FT%T.000Z", true),
+            ("%FT%TZ[Etc/UTC]", true),
+            ("%a %b %e %T UTC %Y", true),
+            ("%F %T (GMT)", true),
+            ("UTC %F %T", true),
+            ("%F %T（UTC）", true),
+            ("%F %H時%M分UTC", true),
+            ("%Y年%m月%d日 %H時", false),
+            ("%a, %d %b %Y %T%.3f %:z", false),
+            ("%D - %I:%M %p", false),
+            ("%Y%m%d%%", false),
+            ("%s%.f", false),
+            ("%G-W%V-%uT00:00", false),
+            ("%d/%m/%Y at %Hh%M", false),
+            ("%d.%m.%Y um %R:00 Uhr", false),
+        ] {
+            let parsed: TimeFormat = format.parse().unwrap();
+            assert_eq!((parsed.text.as_str(), parsed.is_utc), (format, is_utc));
         }
     }
 }

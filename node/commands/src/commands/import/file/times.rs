@@ -8,8 +8,11 @@ use jiff::tz::TimeZone;
 
 use super::fault::{Fault, quoted};
 use super::options::ReadOptions;
-use super::time_format::{PlainZone, TimeFormat};
+use super::time_format::TimeFormat;
 use crate::arguments::time::Moment;
+
+/// In a written time, each of these is one offset. In the database of zones, it has summer time.
+const AMBIGUOUS_ZONES: [&str; 4] = ["CET", "EET", "MET", "WET"];
 
 /// Converts a time to microseconds since 1970 UTC.
 pub fn parse_time(text: &str, options: &ReadOptions) -> Result<i64, Fault> {
@@ -24,11 +27,19 @@ pub fn parse_time(text: &str, options: &ReadOptions) -> Result<i64, Fault> {
             };
             match parse_formatted(text, format).map_err(unfit)? {
                 Written::Instant(instant) => return Ok(instant.as_microsecond()),
-                Written::Local(local, zone) => match format.plain_zone {
-                    PlainZone::Absent => (local, zone),
-                    PlainZone::Utc => (local, Some(TimeZone::UTC)),
-                    PlainZone::Other => (local, Some(require_offset(text, options)?)),
-                },
+                Written::Local(local, _zone) if format.is_utc => (local, Some(TimeZone::UTC)),
+                Written::Local(_, None)
+                    if format.has_marked_text && options.time_zone.is_none() =>
+                {
+                    return Err(Fault::Refused {
+                        message: format!(
+                            "is {}, and the text in %{{…}} sets no zone",
+                            quoted(text)
+                        ),
+                        hint: "give the zone with --time-zone; if that text names one, give its offset, such as +09:00",
+                    });
+                }
+                Written::Local(local, zone) => (local, zone),
             }
         }
         None => match parse_instant(text) {
@@ -61,15 +72,6 @@ fn parse_formatted(text: &str, format: &TimeFormat) -> Result<Written, String> {
     }
     // This also compares the offset with the zone.
     Ok(Written::Instant(parts.to_zoned_datetime().map_err(describe)?.timestamp()))
-}
-
-/// The offset of a zone that a format has as plain text. `CET` is one offset in a time, but two in the database of zones.
-fn require_offset(text: &str, options: &ReadOptions) -> Result<TimeZone, Fault> {
-    let is_offset = |zone: &&TimeZone| zone.to_fixed_offset().is_ok();
-    options.time_zone.as_ref().filter(is_offset).cloned().ok_or_else(|| Fault::Refused {
-        message: format!("is {}, whose zone is plain text in --time-format", quoted(text)),
-        hint: "give its offset, as in `--time-zone +01:00`, or read a name such as Asia/Tokyo with %Q",
-    })
 }
 
 /// Parses ISO 8601 without an offset, and its zone in brackets.
@@ -123,6 +125,17 @@ fn place_in_zone(local: DateTime, text: &str, zone: Option<&TimeZone>) -> Result
         message: format!("is {}, which the clocks of this time zone repeat or skip", quoted(text)),
         hint: "check --time-zone, or add the offset to this time in the file, as in 2024-10-27T02:30:00+02:00",
     })?;
+    let is_ambiguous = zone.iana_name().is_some_and(|name| AMBIGUOUS_ZONES.contains(&name));
+    if is_ambiguous && zone.to_offset_info(instant).dst().is_dst() {
+        return Err(Fault::Refused {
+            message: format!(
+                "is {}, in a zone that may mean standard time or summer time",
+                quoted(text)
+            ),
+            hint: "give --time-zone an offset such as +01:00, or a place such as Europe/Berlin; if the time has the \
+                   zone's name, also skip it with %{CET} in --time-format, in the place of %Q",
+        });
+    }
     Ok(instant.as_microsecond())
 }
 
@@ -209,6 +222,26 @@ mod tests {
     }
 
     #[test]
+    fn marked_text_must_match_and_sets_no_zone() {
+        let marked = Some("%F %R %{GMT+9}");
+        check("2024-07-01 12:00 GMT+9", Some("+09:00"), marked, "2024-07-01T03:00:00Z");
+        check("2024-07-01 12:00 GMT+9", None, marked, "sets no zone");
+        check("2024-07-01 12:00 GMT+8", Some("+09:00"), marked, "does not fit");
+        check("2024-07-01 5%d", Some("UTC"), Some("%F %{5%d}"), "2024-07-01T00:00:00Z");
+        let of_javascript = Some("%F %R GMT%z (%{Japan Standard Time})");
+        let text = "2024-07-01 12:00 GMT+0900 (Japan Standard Time)";
+        check(text, None, of_javascript, "2024-07-01T03:00:00Z");
+    }
+
+    #[test]
+    fn abbreviation_is_refused_in_summer() {
+        check("2024-07-01 12:00 CET", None, Some("%F %R %Q"), "or summer time");
+        check("2024-07-01 12:00", Some("eet"), None, "or summer time");
+        check("2024-01-01 12:00 CET", None, Some("%F %R %Q"), "2024-01-01T11:00:00Z");
+        check("2024-07-01 12:00 CET", Some("+01:00"), Some("%F %R %{CET}"), "2024-07-01T11:00:00Z");
+    }
+
+    #[test]
     fn year_has_the_digits_of_its_specifier() {
         check("01/02/24", Some("UTC"), Some("%d/%m/%Y"), "%y reads two");
         check("01/02/24", Some("UTC"), Some("%d/%m/%y"), "2024-02-01T00:00:00Z");
@@ -229,10 +262,6 @@ mod tests {
         check("Mon Jul  1 12:00:00 UTC 2024", Some("+02"), of_date, "2024-07-01T12:00:00Z");
         let of_java = Some("%FT%RZ[%Q]");
         check("2024-07-01T12:00Z[Europe/Berlin]", None, of_java, "2024-07-01T12:00:00Z");
-        for zone in [None, Some("Europe/Berlin")] {
-            check("2024-07-01 12:00 CET", zone, Some("%F %R CET"), "plain text");
-        }
-        check("2024-07-01 12:00 CET", Some("+01:00"), Some("%F %R CET"), "2024-07-01T11:00:00Z");
         check("2024-01-13", Some("UTC"), Some("%Y-%d-%m"), "does not fit");
         for text in ["45293.375", "infinity", "20240101120000", "-1h", "now"] {
             check(text, Some("UTC"), None, "must be a time");
