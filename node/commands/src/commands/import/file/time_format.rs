@@ -15,6 +15,10 @@ const SEPARATORS: &str = ".,:;/\\_|@'\"()[]、，：（）";
 const UNITS: &str = "年月日時时点分秒년월일시분초";
 const FILLERS: [&str; 11] = ["T", "t", "W", "-W", "h", "m", "s", "at", "um", "Uhr", "à"];
 const NAMES_OF_UTC: [&str; 6] = ["Z", "UT", "UTC", "utc", "GMT", "Zulu"];
+/// Not even a mark permits these. `am` is missing, because it is also a German word.
+const HALVES_OF_DAY: [&str; 13] = [
+    "AM", "PM", "pm", "a.m", "p.m", "a. m", "p. m", "午前", "午後", "上午", "下午", "오전", "오후",
+];
 
 /// A checked format of strftime.
 #[derive(Debug, Clone)]
@@ -34,7 +38,7 @@ struct Parts<'a> {
     /// The letters of the specifiers.
     specifiers: String,
     plain_texts: Vec<&'a str>,
-    has_marked_text: bool,
+    marked_texts: Vec<&'a str>,
 }
 
 impl FromStr for TimeFormat {
@@ -43,18 +47,24 @@ impl FromStr for TimeFormat {
 
     fn from_str(format: &str) -> Result<Self, String> {
         let parts = split(format)?;
+        if parts.plain_texts.iter().chain(&parts.marked_texts).copied().any(names_half_of_day) {
+            return Err("a word for AM or PM would be ignored; write %I and %p, which reads only these two words, and \
+                        convert a file with other ones"
+                .to_owned());
+        }
         check_specifiers(&parts.specifiers)?;
+        let has_marked_text = !parts.marked_texts.is_empty();
         let mut is_utc = false;
         for plain in parts.plain_texts {
             is_utc |= names_utc(plain)?;
         }
         // In `GMT%{+9}`, the marked text changes the zone.
-        if is_utc && parts.has_marked_text && !parts.specifiers.contains(['z', 's']) {
+        if is_utc && has_marked_text && !parts.specifiers.contains(['z', 's']) {
             return Err("the text in %{…} may change the zone; put the name of UTC in %{…} too, and give the offset with \
                         --time-zone"
                 .to_owned());
         }
-        Ok(Self { text: parts.text, is_utc, has_marked_text: parts.has_marked_text })
+        Ok(Self { text: parts.text, is_utc, has_marked_text })
     }
 }
 
@@ -66,7 +76,7 @@ fn split(mut format: &str) -> Result<Parts<'_>, String> {
         if let Some(marked) = rest.strip_prefix('{') {
             let (marked, rest) = marked.split_once('}').ok_or("%{ lacks its }")?;
             parts.text.push_str(&marked.replace('%', "%%"));
-            parts.has_marked_text = true;
+            parts.marked_texts.push(marked);
             format = rest;
         } else {
             let is_flag = |flag: char| flag.is_ascii_digit() || FLAGS.contains(flag);
@@ -80,6 +90,12 @@ fn split(mut format: &str) -> Result<Parts<'_>, String> {
     parts.text.push_str(format);
     parts.plain_texts.push(format);
     Ok(parts)
+}
+
+fn names_half_of_day(text: &str) -> bool {
+    let is_latin = |letter: char| letter.is_ascii_alphabetic();
+    let mut around = HALVES_OF_DAY.iter().filter_map(|word| text.split_once(word));
+    around.any(|(before, after)| !before.ends_with(is_latin) && !after.starts_with(is_latin))
 }
 
 /// Whether a plain text names UTC. Refuses one that may say anything else about the time.
@@ -103,9 +119,9 @@ fn names_utc(plain: &str) -> Result<bool, String> {
 
 fn describe_unknown(plain: &str) -> String {
     format!(
-        "{} is plain text, which would be ignored. %z or %:z reads an offset, %Q a name such as Asia/Tokyo, and %p the \
-         English AM or PM; convert a file with other words for these two. If the text says nothing about the time, \
-         write {}. If it names a zone, do the same and give its offset with --time-zone",
+        "{} is plain text, which would be ignored. %z or %:z reads an offset, %Q a name such as Asia/Tokyo, and %B the \
+         English name of a month. If the text says nothing about the time, write {}. If it names a zone, do the same \
+         and give its offset with --time-zone. Otherwise convert the file",
         quoted(plain),
         quoted(&format!("%{{{plain}}}"))
     )
@@ -174,6 +190,10 @@ mod tests {
             ("%Y-%m-%j", "%j reads"),
             ("%F %I:%M", "%p"),
             ("%F %H:%M %p", "%p"),
+            ("%F %T (PM)", "a word for AM or PM"),
+            ("%F %T %{p. m.}", "a word for AM or PM"),
+            ("%F %{午後}%T", "a word for AM or PM"),
+            ("%F 下午%I:%M", "a word for AM or PM"),
             ("%F %T %Z", "%{EST}"),
             ("%c", "%c cannot be read"),
             ("%F %時", "%時 cannot be read"),
@@ -190,9 +210,7 @@ mod tests {
     #[test]
     fn unknown_text_must_be_marked() {
         for text in [
-            "PM",
-            "(PM)",
-            "午後",
+            "AMT",
             "時半",
             ":30",
             "+00:00",

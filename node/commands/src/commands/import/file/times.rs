@@ -19,11 +19,14 @@ pub fn parse_time(text: &str, options: &ReadOptions) -> Result<i64, Fault> {
     let text = text.trim();
     let (local, own_zone) = match &options.time_format {
         Some(format) => {
-            let unfit = |problem: String| {
-                Fault::Invalid(format!(
+            // The lines before may have fitted by chance, as with the day and the month exchanged.
+            let unfit = |problem: String| Fault::Refused {
+                message: format!(
                     "is {}, which does not fit --time-format: {problem}",
                     quoted(text)
-                ))
+                ),
+                hint: "one format must fit all times, and %{TEXT} in it skips a fixed text such as GMT+9; if none does, \
+                       convert the times to ISO 8601",
             };
             match parse_formatted(text, format).map_err(unfit)? {
                 Written::Instant(instant) => return Ok(instant.as_microsecond()),
@@ -133,7 +136,7 @@ fn place_in_zone(local: DateTime, text: &str, zone: Option<&TimeZone>) -> Result
                 quoted(text)
             ),
             hint: "give --time-zone an offset such as +01:00, or a place such as Europe/Berlin; if the time has the \
-                   zone's name, also skip it with %{CET} in --time-format, in the place of %Q",
+                   zone's name, also give a --time-format that skips it with %{CET}",
         });
     }
     Ok(instant.as_microsecond())

@@ -104,6 +104,8 @@ fn ambiguous_table_is_refused_before_any_row() {
     ] {
         read(table, "").assert_fault(0, line, part);
     }
+    let days_first = "stream,type,time\na,T,01/02/2024\na,T,13/02/2024\n";
+    read(days_first, "--time-format %m/%d/%Y --time-zone UTC").assert_fault(0, 3, "does not fit");
     read(LOG, &MAPPING.replace("timestamp", "timestmp")).assert_fault(
         0,
         2,
