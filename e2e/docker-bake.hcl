@@ -12,7 +12,7 @@ variable "REGISTRY" {
 }
 
 variable "VERSION" {
-  default = "0.2.5"
+  default = "0.3.0"
 }
 
 group "default" {

@@ -1,8 +1,8 @@
 # syntax=docker/dockerfile:1
 # The image of a node: the static programs `reckon-node` and `reckon`, and the certificate authorities that they trust.
 #
-#   docker buildx build --platform linux/amd64,linux/arm64 --file node/Dockerfile --tag reckon.dev/node:0.2.5 .
-#   docker run --publish 127.0.0.1:7430:7430 reckon.dev/node:0.2.5 dev
+#   docker buildx build --platform linux/amd64,linux/arm64 --file node/Dockerfile --tag reckon.dev/node:0.3.0 .
+#   docker run --publish 127.0.0.1:7430:7430 reckon.dev/node:0.3.0 dev
 #
 # `--target connect` builds the image of `reckon-connect` instead.
 # `e2e/docker-bake.hcl` builds all images with one command, and `cargo images` without Docker.

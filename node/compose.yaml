@@ -6,7 +6,7 @@
 name: reckon
 services:
   store:
-    image: reckon.dev/node:0.2.5
+    image: reckon.dev/node:0.3.0
     build:
       context: ..
       dockerfile: node/Dockerfile

@@ -1,7 +1,7 @@
 # syntax=docker/dockerfile:1
 # The image of the operator: the static program `reckon-operator`.
 #
-#   docker buildx build --platform linux/amd64,linux/arm64 --file operator/Dockerfile --tag reckon.dev/operator:0.2.5 .
+#   docker buildx build --platform linux/amd64,linux/arm64 --file operator/Dockerfile --tag reckon.dev/operator:0.3.0 .
 #
 # `e2e/docker-bake.hcl` builds this image and that of a node with one command, and `cargo images` without Docker.
 # The compiler runs on the platform of the build machine and cross-compiles, which is many times faster than emulation.

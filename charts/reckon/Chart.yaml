@@ -3,8 +3,8 @@ name: reckon
 description: The operator of Reckon, a replicated event store. Install the chart reckon-crds first.
 type: application
 # Both equal the version of the Cargo workspace, which is also the tag of the images. A test compares them.
-version: 0.2.5
-appVersion: 0.2.5
+version: 0.3.0
+appVersion: 0.3.0
 # 1.31 to 1.36 are supported. 1.30 is not tested, but accepted, so that existing installations can be upgraded.
 kubeVersion: ">=1.30.0-0"
 home: https://reckon.dev

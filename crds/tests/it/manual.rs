@@ -37,8 +37,9 @@ fn read(page: &Path) -> String {
 
 /// All pages, relative to the root of the repository.
 fn pages() -> Vec<PathBuf> {
-    let mut pages =
-        ["README.md", "ARCHITECTURE.md", "charts/README.md"].map(PathBuf::from).to_vec();
+    let mut pages = ["README.md", "ARCHITECTURE.md", "CHANGELOG.md", "charts/README.md"]
+        .map(PathBuf::from)
+        .to_vec();
     for folder in ["node/docs", "operator/docs"] {
         let entries = fs::read_dir(root().join(folder)).expect("the folder of pages");
         pages.extend(

@@ -22,7 +22,7 @@ import (
 )
 
 // Version is the version of this module.
-const Version = "0.2.5"
+const Version = "0.3.0"
 
 // Client is a connection to a store. It is safe for concurrent use, so a program needs only one.
 type Client struct {

@@ -67,8 +67,10 @@ impl FeatureLevel {
     pub const READERS: Self = Self::COMPARED_HEADS;
     /// The same level adds imports of whole streams, and subscriptions that do not end the preservation of times.
     pub const MOVES: Self = Self::COMPARED_HEADS;
+    /// Adds exact traces of removed events, and append conditions that these events fail.
+    pub const EXACT_TRACES: Self = Self(10);
     /// The highest level that this program supports.
-    pub const NEWEST: Self = Self::COMPARED_HEADS;
+    pub const NEWEST: Self = Self::EXACT_TRACES;
 
     /// The level with this number. A member that is older than feature levels reports 0, which means the first level.
     pub fn from_number(number: u32) -> Self {

@@ -36,7 +36,7 @@ struct Release {
 }
 
 /// The versions with a new storage format or feature level, oldest first.
-static RELEASES: [Release; 7] = [
+static RELEASES: [Release; 8] = [
     Release { since: Version::new(0, 1, 0), format: 2, level: 1 },
     Release { since: Version::new(0, 2, 0), format: 2, level: 4 },
     Release { since: Version::new(0, 2, 1), format: 2, level: 5 },
@@ -44,6 +44,7 @@ static RELEASES: [Release; 7] = [
     Release { since: Version::new(0, 2, 3), format: 2, level: 7 },
     Release { since: Version::new(0, 2, 4), format: 2, level: 8 },
     Release { since: Version::new(0, 2, 5), format: 2, level: 9 },
+    Release { since: Version::new(0, 3, 0), format: 2, level: 10 },
 ];
 
 /// A running version and its storage format; the format is 0 if the node does not report it or does not answer.
