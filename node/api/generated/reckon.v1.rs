@@ -2883,7 +2883,8 @@ pub struct AppendRequest {
     #[prost(message, optional, tag = "2")]
     pub condition: ::core::option::Option<AppendCondition>,
 }
-/// The append is refused if a matching event exists (a dynamic consistency boundary).
+/// The append is refused if an event matches (a dynamic consistency boundary). Truncated and scavenged events match too,
+/// but not those of deleted streams. EVENTS_MISSING: the store cannot tell whether a removed event matches.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendCondition {
     /// At least one item.
@@ -2899,6 +2900,9 @@ pub struct AppendCondition {
     #[deprecated]
     #[prost(uint64, optional, tag = "2")]
     pub after_position: ::core::option::Option<u64>,
+    /// Checks only readable events. Needs feature level 10.
+    #[prost(bool, tag = "4")]
+    pub accept_incomplete: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct AppendBatchRequest {
@@ -4500,6 +4504,10 @@ pub struct EventSelection {
     /// `from_snapshot` then needs `snapshot_schema_version`.
     #[prost(bool, tag = "6")]
     pub upcast: bool,
+    /// Aggregates the remaining events if selected ones are removed, or if the store cannot tell that. Otherwise the call is
+    /// refused with EVENTS_MISSING.
+    #[prost(bool, tag = "10")]
+    pub accept_incomplete: bool,
     #[prost(oneof = "event_selection::Source", tags = "1, 2")]
     pub source: ::core::option::Option<event_selection::Source>,
 }
@@ -4549,7 +4557,7 @@ pub struct CoveredEvents {
     /// The answer reflects all writes below this position.
     #[prost(uint64, tag = "4")]
     pub next_position: u64,
-    /// Absent: no selected event was removed, or the snapshot includes the removed events.
+    /// Only with `accept_incomplete`. Absent: no selected event was removed, or the snapshot includes the removed events.
     #[prost(message, optional, tag = "6")]
     pub removed: ::core::option::Option<RemovedEvents>,
     /// The version of the snapshot with which a fold began. The other fields describe the events after it.
@@ -4564,7 +4572,7 @@ pub struct CoveredEvents {
     /// The selected events that were skipped because their data is erased. `events` does not count them.
     #[prost(uint64, tag = "22")]
     pub erased_events: u64,
-    /// The store cannot tell whether a removed event was selected. This is not an error.
+    /// Only with `accept_incomplete`: the store cannot tell whether a removed event was selected.
     #[prost(bool, tag = "23")]
     pub doubt: bool,
     /// Why the fold has ignored its snapshot or, with `snapshot_version`, has used it unchecked. Empty: neither.

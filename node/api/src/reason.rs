@@ -231,7 +231,7 @@ reasons! {
     HistoryChanged = "HISTORY_CHANGED", DataLoss;
     /// The checkpoint is of a subscription with another selector or partition.
     SelectorChanged = "SELECTOR_CHANGED", FailedPrecondition;
-    /// Selected events were removed before the reader of changes got them; set `accept_incomplete`, or start later.
+    /// The call needs events that are removed, or the store cannot tell that; set `accept_incomplete`, or start later.
     EventsMissing = "EVENTS_MISSING", FailedPrecondition;
     /// A later attempt of the call has already arrived, so this one was not executed; `attempt` and `latest` are their
     /// numbers.

@@ -345,6 +345,10 @@ pub fn hint_for(error: &Error) -> Option<String> {
             Reason::EventIdReused => {
                 "an event id can be used only once: use a new one for a different event"
             }
+            Reason::EventsMissing => "`--accept-incomplete` continues without the missing events",
+            Reason::AppendConditionFailed if error.value("removed").is_some() => {
+                "`--accept-incomplete` checks only readable events"
+            }
             Reason::AppendConditionFailed => {
                 return Some(match error.value("position").and_then(|at| at.parse::<u64>().ok()) {
                     Some(position) => format!(

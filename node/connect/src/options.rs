@@ -129,7 +129,9 @@ impl StoreOptions {
         if let Some(name) = &self.gateway_store {
             credentials = credentials.with_gateway_store(name.clone());
         }
+        // A move compares the events that remain, and the sink has its own option.
         Client::with_credentials(options, credentials)
+            .map(Client::accept_incomplete)
             .map_err(|error| Cause::InvalidSetting.with(error))
     }
 }

@@ -39,6 +39,8 @@ pub struct Options {
 
 /// Returns all pages. They have the rights of `client` and no login, so serve them only on a loopback address.
 pub fn router(client: Client, options: Options) -> Router {
+    // The pages show the events that remain, and say what they lack.
+    let client = client.accept_incomplete();
     let asset =
         |kind: &'static str, text: &'static str| get(([(header::CONTENT_TYPE, kind)], text));
     Router::new()

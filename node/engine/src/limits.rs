@@ -289,7 +289,8 @@ pub const OUTLINE_RANGES_MAX: usize = 64;
 /// The number of traces at which a reclaim writes them to a file. They take about 10 MiB.
 pub const TRACES_IN_MEMORY_MAX: usize = 64 << 10;
 
-/// Most traces of a run that a read passes before it reports a doubt. They take about 50 ms.
+/// Most traces of a run that a read passes before it reports a doubt, unless it selects only by types, tags or ids. They
+/// take about 50 ms.
 pub const TRACE_SEARCH_WORK_MAX: usize = 2_000_000;
 
 /// A further look-up in the run counts as this many traces.

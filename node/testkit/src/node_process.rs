@@ -286,10 +286,11 @@ impl NodeProcess {
         format!("127.0.0.1:{}", self.client)
     }
 
-    /// A client of this node only.
+    /// A client of this node only. Its reads return the events that remain.
     pub fn connect(&self) -> Client {
         Client::new(Options { follow_health: false, ..Options::new([self.endpoint()]) })
             .expect("an address")
+            .accept_incomplete()
     }
 
     pub fn channel(&self) -> Channel {

@@ -78,7 +78,8 @@ impl Store {
 
     /// A client of all nodes.
     pub fn connect(&self) -> Client {
-        Client::new(Options::new(self.nodes.iter().map(NodeProcess::endpoint))).expect("addresses")
+        let options = Options::new(self.nodes.iter().map(NodeProcess::endpoint));
+        Client::new(options).expect("addresses").accept_incomplete()
     }
 }
 

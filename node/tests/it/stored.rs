@@ -21,6 +21,8 @@ use uuid::Uuid;
 /// The stream to which the test appends.
 const OWN_STREAM: &str = "opened-by-test";
 
+const ACCEPT_INCOMPLETE: &str = "--accept-incomplete";
+
 /// The folders of all stored formats.
 fn releases() -> Vec<PathBuf> {
     let here = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/stored");
@@ -68,7 +70,11 @@ async fn open_data(release: &Path) -> Store {
 
 /// Runs a command of the command line on a node. Returns the lines of its output.
 fn run_command(node: &NodeProcess, command: &str) -> Vec<String> {
-    let words: Vec<&str> = command.split_whitespace().chain(["--output", "json"]).collect();
+    let mut words: Vec<&str> = command.split_whitespace().chain(["--output", "json"]).collect();
+    // The stores have removed events.
+    if matches!(words[0], "read" | "read-all" | "cause") && !words.contains(&ACCEPT_INCOMPLETE) {
+        words.push(ACCEPT_INCOMPLETE);
+    }
     reckon(node, &words).lines().map(str::to_owned).collect()
 }
 

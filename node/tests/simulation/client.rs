@@ -233,6 +233,7 @@ pub fn refused(status: &Status) -> Answer {
     match reason {
         Reason::WrongExpectedVersion
         | Reason::AppendConditionFailed
+        | Reason::EventsMissing
         | Reason::StreamNotFound
         | Reason::StreamDeleted
         | Reason::StreamTombstoned

@@ -84,6 +84,7 @@ impl v1::AppendCondition {
             query: Some(query),
             from_position: Some(next_position),
             after_position: next_position.checked_sub(1),
+            accept_incomplete: false,
         }
     }
 }

@@ -2,24 +2,46 @@
 
 use futures::stream::BoxStream;
 
-use super::call::calls;
 use super::error::Error;
+use super::incomplete::Lack;
 use super::{Client, pages};
 use crate::v1;
 
-calls! {
+impl Client {
     /// Returns an event and all its causes, the first cause first. One attempt may use the whole deadline.
-    call_long cause_chain(ChainRequest) -> ChainResponse;
+    pub async fn cause_chain(&self, request: v1::ChainRequest) -> Result<v1::ChainResponse, Error> {
+        let answer = self.call_long(request).await?;
+        self.check_complete(answer.removed.map(Lack::Removed)).map(|()| answer)
+    }
+
     /// Returns the graph of an event with its causes and effects, or the graph of a correlation. One attempt may use the
     /// whole deadline.
-    call_long causation_graph(GraphRequest) -> GraphResponse;
-    /// Returns one page of [`Self::effects`], with its report of removed events.
-    call effects_page(EffectsRequest) -> EffectsResponse;
-    /// Returns one page of [`Self::correlated`], with its report of removed events.
-    call correlated_page(CorrelatedRequest) -> CorrelatedResponse;
-}
+    pub async fn causation_graph(
+        &self,
+        request: v1::GraphRequest,
+    ) -> Result<v1::GraphResponse, Error> {
+        let answer = self.call_long(request).await?;
+        self.check_complete(answer.removed.map(Lack::Removed)).map(|()| answer)
+    }
 
-impl Client {
+    /// Returns one page of [`Self::effects`].
+    pub async fn effects_page(
+        &self,
+        request: v1::EffectsRequest,
+    ) -> Result<v1::EffectsResponse, Error> {
+        let answer = self.call(request).await?;
+        self.check_complete(answer.removed.map(Lack::Removed)).map(|()| answer)
+    }
+
+    /// Returns one page of [`Self::correlated`].
+    pub async fn correlated_page(
+        &self,
+        request: v1::CorrelatedRequest,
+    ) -> Result<v1::CorrelatedResponse, Error> {
+        let answer = self.call(request).await?;
+        self.check_complete(answer.removed.map(Lack::Removed)).map(|()| answer)
+    }
+
     /// Returns the event that caused an event.
     pub async fn cause(&self, request: v1::CauseRequest) -> Result<v1::Event, Error> {
         let answer = self.call(request).await?;

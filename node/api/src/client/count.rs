@@ -6,6 +6,7 @@ use tonic::metadata::{AsciiMetadataValue, MetadataValue};
 
 use super::Client;
 use super::error::Error;
+use super::incomplete::Lack;
 use crate::calls::unary::UnaryRequest;
 use crate::proxy::{FIRST_PART, PARTS_HEADER};
 use crate::v1;
@@ -22,7 +23,9 @@ impl Client {
         request: v1::CountRequest,
         progress: impl FnMut(&v1::CountResponse),
     ) -> Result<v1::CountResponse, Error> {
-        self.scan_in_parts(request, progress).await
+        let answer = self.scan_in_parts(request, progress).await?;
+        self.check_complete(Lack::of_answer(answer.removed, answer.filter_failures))?;
+        Ok(answer)
     }
 
     /// Tests whether a read with the same range and filter returns an event.
@@ -36,7 +39,11 @@ impl Client {
         request: v1::AnyRequest,
         progress: impl FnMut(&v1::AnyResponse),
     ) -> Result<v1::AnyResponse, Error> {
-        self.scan_in_parts(request, progress).await
+        let answer = self.scan_in_parts(request, progress).await?;
+        // Further events would not change a yes.
+        let lack = Lack::of_answer(answer.removed, answer.filter_failures).filter(|_| !answer.any);
+        self.check_complete(lack)?;
+        Ok(answer)
     }
 
     async fn scan_in_parts<M: AnsweredInParts>(

@@ -2,7 +2,7 @@
 //!
 //! If the call breaks, the client reopens it on any node that answers, and continues with the first event that it has
 //! not received. So no event is lost or received twice. The client continues by version if it follows one stream, and
-//! by position otherwise. It fails if the store then has another history.
+//! by position otherwise. It fails if the store then has another history, or if it lacks events.
 
 use tonic::{Response, Status, Streaming};
 
@@ -10,6 +10,7 @@ use super::call::read_request;
 use super::channel::NodeChannel;
 use super::error::Error;
 use super::history::ReceivedEvent;
+use super::incomplete::Lack;
 use super::reopen::{Reopen, Reopened};
 use super::unreported::Unreported;
 use super::{Client, subscriptions};
@@ -137,6 +138,19 @@ impl Reopen for Follow {
     async fn check_opened(&self, client: &Client) -> Result<(), Error> {
         let Some(last) = &self.last else { return Ok(()) };
         last.check_history(client, &self.request).await
+    }
+
+    fn lack_in(&self, message: &Self::Message) -> Option<Lack> {
+        match message.message.as_ref()? {
+            Message::Header(header) => {
+                let v1::LeftOut { removed, future_positions, future_versions } = header.left_out?;
+                let future =
+                    (future_positions > 0 || future_versions > 0).then_some(Lack::FutureStart);
+                Lack::of_start(removed, self.request.from).or(future)
+            }
+            Message::Events(batch) => Lack::of_batch(batch),
+            Message::CaughtUp(caught_up) => caught_up.filter_failures.map(Lack::FilterFailed),
+        }
     }
 
     fn handle_message(&mut self, message: Self::Message) -> Option<Followed> {

@@ -33,6 +33,7 @@ mod fallback;
 mod follow;
 mod health;
 mod history;
+mod incomplete;
 mod keys;
 mod leader;
 mod links;
@@ -57,6 +58,7 @@ mod telling;
 mod token;
 mod transfer;
 mod unreported;
+mod versions;
 mod warnings;
 mod watch;
 
@@ -105,6 +107,8 @@ pub struct Client {
     shared: Arc<Shared>,
     /// `None`: each request has its own call.
     multiplexer: Option<Arc<Multiplexer>>,
+    /// Whether calls succeed although their answers lack events.
+    accepts_incomplete: bool,
 }
 
 #[derive(Debug)]
@@ -159,7 +163,7 @@ impl Client {
             comparisons: Comparisons::default(),
             unanswered: UnansweredCalls::default(),
         };
-        Ok(Self { shared: Arc::new(shared), multiplexer })
+        Ok(Self { shared: Arc::new(shared), multiplexer, accepts_incomplete: false })
     }
 
     /// Returns a client that makes one call for each request. Otherwise, the short reads and appends of a busy client

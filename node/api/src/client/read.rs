@@ -3,6 +3,8 @@
 //! A read reflects the store at the time when it was first opened. A reopened read must reflect the same state. It must
 //! not miss events: if a stale read continues on a node that lags, it waits until the node has applied them. It must
 //! not return later events: events that were appended after the first opening are filtered out.
+//!
+//! A read that lacks events fails, unless the client [accepts that](Client::accept_incomplete).
 
 use std::pin::Pin;
 use std::sync::MutexGuard;
@@ -20,7 +22,9 @@ use super::call::{read_request, within};
 use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
+use super::incomplete::Lack;
 use super::unreported::{Reports, Unreported};
+use super::versions::{End, VersionCheck};
 use super::{Client, streams};
 use crate::v1::{self, consistency, multiplexed_item, read_all_response, read_from, read_response};
 
@@ -46,9 +50,11 @@ impl Client {
 
     async fn open<R: Readable>(&self, request: R) -> Result<Reading<R::Header>, Error> {
         let (header, source) = self.first_message(&request, None).await?;
+        self.check_complete(Lack::of_start(R::removed(&header), request.start()))?;
         let unreported = Unreported::default();
         let state = State {
             client: self.clone(),
+            versions: request.version_check(&header),
             bound: R::bound(&header),
             limit: request.limit(),
             request,
@@ -138,8 +144,7 @@ impl<H> Reading<H> {
         self.unreported.lock().filter_failures.take()
     }
 
-    /// Whether a read of all streams lacks removed events that its header has not reported. In a read of one
-    /// stream, the versions show that.
+    /// Whether the read lacks removed events that its header has not reported.
     pub fn is_overtaken(&self) -> bool {
         self.unreported.lock().overtaken
     }
@@ -215,6 +220,8 @@ struct State<R: Readable> {
     delivered: u64,
     /// The version or position of the last event that was delivered, or that the filter has excluded.
     last: Option<u64>,
+    /// `None`: a read of all streams, whose batches report removals.
+    versions: Option<VersionCheck>,
     unreported: Unreported,
 }
 
@@ -233,13 +240,24 @@ impl<R: Readable> State<R> {
         loop {
             let Some(source) = &mut self.source else {
                 let Some(request) = self.remaining_request() else { return Ok(None) };
-                let (_, source) =
+                let (header, source) =
                     self.client.first_message(&request, Some(self.bound.next_position)).await?;
+                let versions = self.versions.as_mut();
+                let is_overtaken = versions.is_some_and(|it| it.reopen(R::removed(&header)));
+                self.report_overtaken(is_overtaken)?;
                 self.source = Some(source);
                 continue;
             };
             match source.next(self.client.options().deadline).await {
-                Ok(None) => return Ok(None),
+                Ok(None) => {
+                    let is_whole = matches!(source.messages, Messages::Whole(_));
+                    let has_all = is_whole || (self.limit > 0 && self.delivered >= self.limit);
+                    match self.versions.filter(|_| !has_all).map(VersionCheck::end) {
+                        None | Some(End::Complete) => return Ok(None),
+                        Some(End::Overtaken) => return self.report_overtaken(true).map(|()| None),
+                        Some(End::Unconfirmed) => self.source = None,
+                    }
+                }
                 Ok(Some(message)) => {
                     let Message::Events(batch) = message else {
                         return Err(Error::Protocol {
@@ -247,8 +265,11 @@ impl<R: Readable> State<R> {
                         });
                     };
                     self.unreported.add_batch(&batch);
+                    self.client.check_complete(Lack::of_batch(&batch))?;
                     let mut events = batch.events;
                     events.retain(|event| R::order_key(event) < self.bound.end);
+                    let has_gap = self.versions.as_mut().is_some_and(|it| it.pass(&events));
+                    self.report_overtaken(has_gap)?;
                     if let Some(event) = events.last() {
                         self.last = Some(R::order_key(event));
                         self.delivered += events.len() as u64;
@@ -271,6 +292,14 @@ impl<R: Readable> State<R> {
                 Err(error) => return Err(error),
             }
         }
+    }
+
+    fn report_overtaken(&self, is_overtaken: bool) -> Result<(), Error> {
+        if !is_overtaken {
+            return Ok(());
+        }
+        self.unreported.lock().overtaken = true;
+        self.client.check_complete(Some(Lack::Overtaken))
     }
 
     /// Returns the request for the remaining events, or `None` if there are none.
@@ -329,6 +358,11 @@ trait Readable: Clone + Send + Sync + 'static {
     }
     fn split(message: Self::Message) -> Message<Self::Header>;
     fn bound(header: &Self::Header) -> Bound;
+    fn removed(header: &Self::Header) -> Option<v1::RemovedEvents>;
+    fn version_check(&self, _header: &Self::Header) -> Option<VersionCheck> {
+        None
+    }
+    fn start(&self) -> Option<v1::ReadFrom>;
     /// Returns the event's version or position, by which this kind of read is ordered.
     fn order_key(event: &v1::Event) -> u64;
     fn limit(&self) -> u64;
@@ -343,6 +377,14 @@ trait Readable: Clone + Send + Sync + 'static {
 /// The methods of [`Readable`] that use only fields which both requests have.
 macro_rules! range_methods {
     () => {
+        fn removed(header: &Self::Header) -> Option<v1::RemovedEvents> {
+            header.removed
+        }
+
+        fn start(&self) -> Option<v1::ReadFrom> {
+            self.from
+        }
+
         fn limit(&self) -> u64 {
             self.limit
         }
@@ -408,6 +450,10 @@ impl Readable for v1::ReadRequest {
             end: u64::try_from(header.last_version).map_or(0, |last| last.saturating_add(1)),
             next_position: header.next_position,
         }
+    }
+
+    fn version_check(&self, header: &Self::Header) -> Option<VersionCheck> {
+        Some(VersionCheck::new(self, header))
     }
 
     fn order_key(event: &v1::Event) -> u64 {

@@ -13,6 +13,7 @@ use super::call::within;
 use super::channel::NodeChannel;
 use super::endpoints::Target;
 use super::error::Error;
+use super::incomplete::Lack;
 use super::unreported::Unreported;
 use super::{Client, Shared};
 
@@ -35,6 +36,11 @@ pub(super) trait Reopen: Clone + Send + Sync + 'static {
     /// Checks that a call may continue the earlier ones. The call is open, so a later change of the store breaks it.
     fn check_opened(&self, _client: &Client) -> impl Future<Output = Result<(), Error>> + Send {
         std::future::ready(Ok(()))
+    }
+
+    /// Why the items lack events, if a message says so. Called before [`Self::handle_message`].
+    fn lack_in(&self, _message: &Self::Message) -> Option<Lack> {
+        None
     }
 
     /// Records in the request where the next call continues after a message. Returns the item for the caller, if any.
@@ -100,10 +106,13 @@ impl<R: Reopen> State<R> {
             }
             let (target, messages) = self.source.as_mut().expect("it was just opened");
             let error = match messages.message().await {
-                Ok(Some(message)) => match self.request.handle_message(message) {
-                    Some(item) => return Ok(item),
-                    None => continue,
-                },
+                Ok(Some(message)) => {
+                    self.client.check_complete(self.request.lack_in(&message))?;
+                    match self.request.handle_message(message) {
+                        Some(item) => return Ok(item),
+                        None => continue,
+                    }
+                }
                 Ok(None) => Error::ended(&target.address),
                 Err(status) => Error::of_status(&target.address, &status),
             };

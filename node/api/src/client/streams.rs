@@ -4,14 +4,13 @@ use futures::stream::BoxStream;
 
 use super::call::calls;
 use super::error::Error;
+use super::incomplete::Lack;
 use super::{Client, pages};
 use crate::v1;
 
 calls! {
     /// Validates a CEL expression over an event and returns its type.
     call check_expression(CheckExpressionRequest) -> CheckExpressionResponse;
-    /// Returns the last version that a stream had at a given time.
-    call version_at(VersionAtRequest) -> VersionAtResponse;
     /// Tests whether the store has at least one readable event.
     call has_events(HasEventsRequest) -> HasEventsResponse;
     /// Deletes a stream. A later append opens it again. A retry returns the same answer.
@@ -23,6 +22,16 @@ calls! {
 }
 
 impl Client {
+    /// Returns the last version that a stream had at a given time.
+    pub async fn version_at(
+        &self,
+        request: v1::VersionAtRequest,
+    ) -> Result<v1::VersionAtResponse, Error> {
+        let answer = self.call(request).await?;
+        self.check_complete(answer.removed.map(Lack::Removed))?;
+        Ok(answer)
+    }
+
     /// Describes one stream. For an unknown stream the answer has `exists` false; it is not an error.
     pub async fn get_stream(&self, request: v1::GetStreamRequest) -> Result<v1::StreamInfo, Error> {
         let answer = self.call(request).await?;

@@ -46,6 +46,8 @@ type Condition struct {
 	Query Query
 	// FromPosition excludes the events below it from the check. [ReadOptions.OnOpen] reports the value for a read.
 	FromPosition uint64
+	// AcceptIncomplete checks only readable events. Otherwise truncated and scavenged events match too.
+	AcceptIncomplete bool
 }
 
 // StreamAppend is the part of an append for one stream.
@@ -155,7 +157,11 @@ func withIDs(appends []StreamAppend) []StreamAppend {
 func appendRequest(appends []StreamAppend, condition *Condition, encoder Encoder) (*reckonv1.AppendRequest, error) {
 	request := &reckonv1.AppendRequest{}
 	if condition != nil {
-		request.Condition = &reckonv1.AppendCondition{Query: condition.Query.message(), FromPosition: &condition.FromPosition}
+		request.Condition = &reckonv1.AppendCondition{
+			Query:            condition.Query.message(),
+			FromPosition:     &condition.FromPosition,
+			AcceptIncomplete: condition.AcceptIncomplete,
+		}
 	}
 	for _, part := range appends {
 		if part.Expect.message == nil && condition == nil {

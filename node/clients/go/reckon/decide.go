@@ -34,7 +34,8 @@ type Decider[State any] struct {
 	AllowRemoved bool
 	// AllowErased decides although the data of events is erased.
 	AllowErased bool
-	// RefuseDoubt makes [DecideByQuery] fail if the store cannot tell whether a removed event matched.
+	// RefuseDoubt makes [DecideByQuery] fail in spite of AllowRemoved if the store cannot tell whether a removed event
+	// matched.
 	RefuseDoubt bool
 	// SnapshotEvery makes [Decide] save a snapshot when it has folded this many events, if its JSON restores the same
 	// state. SnapshotSchemaVersion is then 1 by default.
@@ -101,8 +102,14 @@ func DecideByQuery[State any](
 		options := &ReadOptions{Upcast: decider.Upcast, OnOpen: func(next uint64) { condition.FromPosition = next }}
 		options.OnDoubt = func() { decision.Doubt = true }
 		_, err := decider.fold(decision, 0, c.ReadAll(ctx, Filter{Query: query}, options))
-		if err == nil && decision.Doubt && decider.RefuseDoubt {
-			err = &IncompleteError{Removed: &reckonv1.RemovedEvents{}}
+		if err != nil || !decision.Doubt {
+			return condition, err
+		}
+		doubt := &IncompleteError{Removed: &reckonv1.RemovedEvents{}}
+		if decider.RefuseDoubt {
+			err = doubt
+		} else if !decider.AllowRemoved && !decider.AllowIncomplete {
+			err = refuseIncomplete(doubt, "AllowRemoved")
 		}
 		return condition, err
 	})

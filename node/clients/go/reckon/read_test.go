@@ -116,11 +116,16 @@ func TestRemovedAndErasedEventsHaveSeparateOptions(t *testing.T) {
 	}
 }
 
-func TestDoubtIsRefusedOnRequest(t *testing.T) {
-	client, decider := scripted(t, readAll(t, nil, "header {}", "events {doubt: true}")), counter
-	decider.RefuseDoubt = true
-	_, err := DecideByQuery(t.Context(), client, Query{{Tags: []string{"t"}}}, "s", decider)
-	equal(t, strings.Contains(fmt.Sprint(err), "cannot tell"), true)
+func TestDoubtFailsADecisionUnlessAllowed(t *testing.T) {
+	for _, it := range []struct{ allowRemoved, refuseDoubt, fails bool }{
+		{false, false, true}, {true, false, false}, {true, true, true},
+	} {
+		client, decider := scripted(t, readAll(t, nil, "header {}", "events {doubt: true}")), counter
+		decider.AllowRemoved, decider.RefuseDoubt = it.allowRemoved, it.refuseDoubt
+		decider.Decide = func(int) ([]NewEvent, error) { return nil, nil }
+		_, err := DecideByQuery(t.Context(), client, Query{{Tags: []string{"t"}}}, "s", decider)
+		equal(t, strings.Contains(fmt.Sprint(err), "cannot tell"), it.fails)
+	}
 }
 
 func TestNewSubscriptionWarnsAboutRemovedEvents(t *testing.T) {

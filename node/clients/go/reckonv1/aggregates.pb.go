@@ -35,9 +35,12 @@ type EventSelection struct {
 	Consistency *Consistency `protobuf:"bytes,5,opt,name=consistency,proto3" json:"consistency,omitempty"`
 	// Aggregates events in the current schema version of their type, as in ReadRequest. Snapshots are not upcast, so
 	// `from_snapshot` then needs `snapshot_schema_version`.
-	Upcast        bool `protobuf:"varint,6,opt,name=upcast,proto3" json:"upcast,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Upcast bool `protobuf:"varint,6,opt,name=upcast,proto3" json:"upcast,omitempty"`
+	// Aggregates the remaining events if selected ones are removed, or if the store cannot tell that. Otherwise the call is
+	// refused with EVENTS_MISSING.
+	AcceptIncomplete bool `protobuf:"varint,10,opt,name=accept_incomplete,json=acceptIncomplete,proto3" json:"accept_incomplete,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *EventSelection) Reset() {
@@ -119,6 +122,13 @@ func (x *EventSelection) GetConsistency() *Consistency {
 func (x *EventSelection) GetUpcast() bool {
 	if x != nil {
 		return x.Upcast
+	}
+	return false
+}
+
+func (x *EventSelection) GetAcceptIncomplete() bool {
+	if x != nil {
+		return x.AcceptIncomplete
 	}
 	return false
 }
@@ -279,7 +289,7 @@ type CoveredEvents struct {
 	Last  *EventReference `protobuf:"bytes,3,opt,name=last,proto3" json:"last,omitempty"`
 	// The answer reflects all writes below this position.
 	NextPosition uint64 `protobuf:"varint,4,opt,name=next_position,json=nextPosition,proto3" json:"next_position,omitempty"`
-	// Absent: no selected event was removed, or the snapshot includes the removed events.
+	// Only with `accept_incomplete`. Absent: no selected event was removed, or the snapshot includes the removed events.
 	Removed *RemovedEvents `protobuf:"bytes,6,opt,name=removed,proto3" json:"removed,omitempty"`
 	// The version of the snapshot with which a fold began. The other fields describe the events after it.
 	SnapshotVersion *uint64 `protobuf:"varint,5,opt,name=snapshot_version,json=snapshotVersion,proto3,oneof" json:"snapshot_version,omitempty"`
@@ -289,7 +299,7 @@ type CoveredEvents struct {
 	UpcastFailures *UpcastFailures `protobuf:"bytes,21,opt,name=upcast_failures,json=upcastFailures,proto3" json:"upcast_failures,omitempty"`
 	// The selected events that were skipped because their data is erased. `events` does not count them.
 	ErasedEvents uint64 `protobuf:"varint,22,opt,name=erased_events,json=erasedEvents,proto3" json:"erased_events,omitempty"`
-	// The store cannot tell whether a removed event was selected. This is not an error.
+	// Only with `accept_incomplete`: the store cannot tell whether a removed event was selected.
 	Doubt bool `protobuf:"varint,23,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	// Why the fold has ignored its snapshot or, with `snapshot_version`, has used it unchecked. Empty: neither.
 	SnapshotNotice string `protobuf:"bytes,24,opt,name=snapshot_notice,json=snapshotNotice,proto3" json:"snapshot_notice,omitempty"`
@@ -1066,14 +1076,16 @@ var File_reckon_v1_aggregates_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_aggregates_proto_rawDesc = "" +
 	"\n" +
-	"\x1areckon/v1/aggregates.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\"\xab\x02\n" +
+	"\x1areckon/v1/aggregates.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\"\xd8\x02\n" +
 	"\x0eEventSelection\x124\n" +
 	"\x06stream\x18\x01 \x01(\v2\x1a.reckon.v1.StreamSelectionH\x00R\x06stream\x12-\n" +
 	"\x03all\x18\x02 \x01(\v2\x19.reckon.v1.StoreSelectionH\x00R\x03all\x12\x1e\n" +
 	"\bsince_us\x18\x03 \x01(\x04H\x01R\asinceUs\x88\x01\x01\x12\x1e\n" +
 	"\buntil_us\x18\x04 \x01(\x04H\x02R\auntilUs\x88\x01\x01\x128\n" +
 	"\vconsistency\x18\x05 \x01(\v2\x16.reckon.v1.ConsistencyR\vconsistency\x12\x16\n" +
-	"\x06upcast\x18\x06 \x01(\bR\x06upcastB\b\n" +
+	"\x06upcast\x18\x06 \x01(\bR\x06upcast\x12+\n" +
+	"\x11accept_incomplete\x18\n" +
+	" \x01(\bR\x10acceptIncompleteB\b\n" +
 	"\x06sourceB\v\n" +
 	"\t_since_usB\v\n" +
 	"\t_until_us\"\x9a\x01\n" +

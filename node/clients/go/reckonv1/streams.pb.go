@@ -244,7 +244,8 @@ func (x *AppendRequest) GetCondition() *AppendCondition {
 	return nil
 }
 
-// The append is refused if a matching event exists (a dynamic consistency boundary).
+// The append is refused if an event matches (a dynamic consistency boundary). Truncated and scavenged events match too,
+// but not those of deleted streams. EVENTS_MISSING: the store cannot tell whether a removed event matches.
 type AppendCondition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// At least one item.
@@ -258,8 +259,10 @@ type AppendCondition struct {
 	//
 	// Deprecated: Marked as deprecated in reckon/v1/streams.proto.
 	AfterPosition *uint64 `protobuf:"varint,2,opt,name=after_position,json=afterPosition,proto3,oneof" json:"after_position,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Checks only readable events. Needs feature level 10.
+	AcceptIncomplete bool `protobuf:"varint,4,opt,name=accept_incomplete,json=acceptIncomplete,proto3" json:"accept_incomplete,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *AppendCondition) Reset() {
@@ -312,6 +315,13 @@ func (x *AppendCondition) GetAfterPosition() uint64 {
 		return *x.AfterPosition
 	}
 	return 0
+}
+
+func (x *AppendCondition) GetAcceptIncomplete() bool {
+	if x != nil {
+		return x.AcceptIncomplete
+	}
+	return false
 }
 
 type AppendBatchRequest struct {
@@ -3808,11 +3818,12 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\x17reckon/v1/streams.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x14reckon/v1/keys.proto\x1a\x15reckon/v1/links.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/schemas.proto\x1a\x1creckon/v1/subscription.proto\"|\n" +
 	"\rAppendRequest\x121\n" +
 	"\aappends\x18\x01 \x03(\v2\x17.reckon.v1.StreamAppendR\aappends\x128\n" +
-	"\tcondition\x18\x02 \x01(\v2\x1a.reckon.v1.AppendConditionR\tcondition\"\xb8\x01\n" +
+	"\tcondition\x18\x02 \x01(\v2\x1a.reckon.v1.AppendConditionR\tcondition\"\xe5\x01\n" +
 	"\x0fAppendCondition\x12&\n" +
 	"\x05query\x18\x01 \x01(\v2\x10.reckon.v1.QueryR\x05query\x12(\n" +
 	"\rfrom_position\x18\x03 \x01(\x04H\x00R\ffromPosition\x88\x01\x01\x12.\n" +
-	"\x0eafter_position\x18\x02 \x01(\x04B\x02\x18\x01H\x01R\rafterPosition\x88\x01\x01B\x10\n" +
+	"\x0eafter_position\x18\x02 \x01(\x04B\x02\x18\x01H\x01R\rafterPosition\x88\x01\x01\x12+\n" +
+	"\x11accept_incomplete\x18\x04 \x01(\bR\x10acceptIncompleteB\x10\n" +
 	"\x0e_from_positionB\x11\n" +
 	"\x0f_after_position\"\xa1\x01\n" +
 	"\x12AppendBatchRequest\x120\n" +

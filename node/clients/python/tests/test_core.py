@@ -248,6 +248,12 @@ def test_removed_and_erased_events_have_separate_options():
         decide(allow_incomplete=True, refuse_doubt=True)
 
 
+def test_doubt_fails_a_decision_by_default():
+    store = Script(ReadAllResponse(header={"next_position": 9}), ReadAllResponse(events={"doubt": True}), None).store
+    with pytest.raises(reckon.IncompleteError, match=r"cannot tell.*\n.*allow_removed=True"):
+        store.decide_by_query([reckon.QueryItem(tags=["t"])], "s", 0, lambda *_: 1, lambda _: [])
+
+
 def test_new_subscription_warns_about_removed_events(caplog):
     for removed in ({"deleted": True}, {"position": 7}):
         Script(CreateSubscriptionResponse(left_out={"removed": removed})).store.create_subscription("s")

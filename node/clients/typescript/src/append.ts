@@ -1,5 +1,5 @@
 import { fromBinary } from "@bufbuild/protobuf";
-import { checkKeys, checkList, encode, integer, invalid } from "./check.js";
+import { checkKeys, checkList, checkType, encode, integer, invalid } from "./check.js";
 import type { Abortable, Connection } from "./connection.js";
 import { AppendConditionFailedError, OutcomeUnknownError, WrongExpectedVersionError } from "./errors.js";
 import { dateOf, encodeEvent, type EventBody, type NewEvent } from "./event.js";
@@ -17,6 +17,8 @@ export interface Condition {
   query: Query;
   /** The `nextPosition` of the read on which the append is based. Default: all events are checked. */
   fromPosition?: bigint | number;
+  /** Checks only readable events. Otherwise truncated and scavenged events match too. */
+  acceptIncomplete?: boolean | undefined;
 }
 
 export type AppendOptions = Abortable &
@@ -69,7 +71,8 @@ export async function appendMany(
   checkKeys("options", options, ["condition", "signal"]);
   checkList("appends", parts);
   const { condition, signal } = options;
-  if (condition !== undefined) checkKeys("condition", condition, ["query", "fromPosition"]);
+  if (condition !== undefined) checkKeys("condition", condition, ["query", "fromPosition", "acceptIncomplete"]);
+  checkType("condition.acceptIncomplete", condition?.acceptIncomplete ?? false, "boolean");
   const appends = parts.map((part, index) => {
     checkKeys(`appends[${index}]`, part, ["stream", "events", "expect"]);
     checkList("events", part.events);
@@ -82,6 +85,7 @@ export async function appendMany(
     condition: condition && {
       query: encodeQuery(condition.query),
       fromPosition: integer("condition.fromPosition", condition.fromPosition ?? 0),
+      acceptIncomplete: condition.acceptIncomplete ?? false,
     },
   });
   const eventIds = appends.flatMap(({ events }) => events.map((event) => event.eventId));

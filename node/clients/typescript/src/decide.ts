@@ -44,7 +44,7 @@ export interface StreamDecider<S, E extends EventBody = EventBody> extends Decid
 }
 
 export type QueryDecider<S, E extends EventBody = EventBody> = Decider<S, E, StreamAppend<NoInfer<E>>> & {
-  /** Also fails if the store cannot tell whether a removed event matched the query. */
+  /** Fails in spite of `allowRemoved` if the store cannot tell whether a removed event matched the query. */
   refuseDoubt?: boolean | undefined;
 };
 
@@ -113,6 +113,7 @@ export async function decideByQuery<S, E extends EventBody>(
   const reports: { doubt?: true } = {};
   const onDoubt = () => {
     if (decider.refuseDoubt) throw new IncompleteHistoryError("cannot decide: a removed event may match the query");
+    refuseIncomplete(decider, "allowRemoved", "a removed event may match the query");
     reports.doubt = true;
   };
   const fold = async () => {

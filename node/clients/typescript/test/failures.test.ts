@@ -218,6 +218,13 @@ test("removed and erased events have separate options", async (t) => {
   await assert.rejects(decide({ allowIncomplete: true, refuseDoubt: true }), /may match/);
 });
 
+test("a doubt fails a decision by default", async (t) => {
+  const answers = [message("header", { nextPosition: 9n }), message("events", { doubt: true })];
+  const { store } = await scripted(t, readAll, [{ answers }]);
+  const decider = { initial: () => 0, evolve: () => 0, decide: () => [] };
+  await assert.rejects(store.decideByQuery([{ tags: ["t"] }], decider), /may match.*allowRemoved: true/);
+});
+
 test("untilCaughtUp waits for a retry", async (t) => {
   const attempts: number[] = [];
   const { store } = await scripted(t, consume, [

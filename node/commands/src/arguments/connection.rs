@@ -59,7 +59,8 @@ impl Connection {
         if let Some(name) = &self.gateway_store {
             credentials = credentials.with_gateway_store(name.clone());
         }
-        Ok(Client::with_credentials(options, credentials)?)
+        // Commands print what remains before they fail for missing events.
+        Ok(Client::with_credentials(options, credentials)?.accept_incomplete())
     }
 
     pub fn endpoints(&self) -> Vec<String> {

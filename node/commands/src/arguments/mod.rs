@@ -1,5 +1,6 @@
 //! Options and values that several commands accept.
 
+pub mod completeness;
 pub mod connection;
 pub mod consistency;
 pub mod expectation;

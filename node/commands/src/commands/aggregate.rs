@@ -7,6 +7,7 @@ use reckon_api::{Client, v1};
 use serde::Serialize;
 use serde_json::value::RawValue;
 
+use crate::arguments::completeness::CompletenessArgs;
 use crate::arguments::consistency::ConsistencyArgs;
 use crate::arguments::filter::FilterArgs;
 use crate::arguments::time::Times;
@@ -15,7 +16,7 @@ use crate::failure::Failure;
 use crate::input::{content, json};
 use crate::output::Output;
 use crate::output::failures::Failures;
-use crate::output::removed::{describe_removed, report_doubt, report_removed};
+use crate::output::removed::{report_doubt, report_removed};
 
 /// Fold the data of events into one state, add up a field, or count types and fields.
 #[derive(Debug, clap::Args)]
@@ -54,6 +55,8 @@ pub struct Aggregate {
     times: Times,
     #[command(flatten)]
     consistency: ConsistencyArgs,
+    #[command(flatten)]
+    completeness: CompletenessArgs,
     #[command(flatten)]
     filter: FilterArgs,
 }
@@ -128,17 +131,7 @@ impl Aggregate {
             snapshot_schema_version: schema_version,
         };
         let answer = client.aggregate(request).await?;
-        if let Some(removed) = removed(answer.covered.as_ref(), output)? {
-            let may_have_snapshot = stream.is_some_and(|name| !name.starts_with('$'))
-                && !removed.deleted
-                && !from_snapshot;
-            let hint = if may_have_snapshot {
-                "; `--from-snapshot` begins with a snapshot of them"
-            } else {
-                ""
-            };
-            output.notice(&format!("{}{hint}", describe_removed(removed, stream)))?;
-        }
+        report_removed(removed(answer.covered.as_ref(), output)?, stream, output)?;
         if let Some(covered) = answer.covered.as_ref().filter(|it| !it.snapshot_notice.is_empty()) {
             output.notice(&covered.snapshot_notice)?;
         }
@@ -169,6 +162,7 @@ impl Aggregate {
             until_us: self.times.until.map(|moment| moment.0),
             consistency: self.consistency.to_message(),
             upcast: self.upcast,
+            accept_incomplete: self.completeness.accept_incomplete,
         })
     }
 }

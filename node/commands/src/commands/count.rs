@@ -3,6 +3,7 @@
 use reckon_api::{Client, v1};
 use serde::Serialize;
 
+use crate::arguments::completeness::CompletenessArgs;
 use crate::arguments::consistency::ConsistencyArgs;
 use crate::arguments::filter::FilterArgs;
 use crate::arguments::time::Times;
@@ -67,6 +68,8 @@ struct Range {
     #[command(flatten)]
     consistency: ConsistencyArgs,
     #[command(flatten)]
+    completeness: CompletenessArgs,
+    #[command(flatten)]
     filter: FilterArgs,
 }
 
@@ -74,6 +77,7 @@ impl Count {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let range = self.range;
         output.notices(range.filter.doubts(range.include_system))?;
+        range.completeness.apply_to(output);
         let answer = client
             .count_with_progress(
                 v1::CountRequest {
@@ -124,6 +128,10 @@ impl Any {
                 |part| progress.show(|| examined(part.continue_at, part.next_position)),
             )
             .await?;
+        // Further events would not change a yes.
+        if !answer.any {
+            range.completeness.apply_to(output);
+        }
         report_missing(answer.removed, answer.doubt, output)?;
         let failures = Failures::of_filter(answer.filter_failures);
         failures.report(output)?;

@@ -3,6 +3,7 @@
 use reckon_api::Client;
 use reckon_api::v1::{self, event_pattern, selector};
 
+use crate::arguments::completeness::CompletenessArgs;
 use crate::arguments::consistency::ConsistencyArgs;
 use crate::arguments::filter::FilterArgs;
 use crate::arguments::read_from::From;
@@ -42,12 +43,15 @@ pub struct Follow {
     #[command(flatten)]
     consistency: ConsistencyArgs,
     #[command(flatten)]
+    completeness: CompletenessArgs,
+    #[command(flatten)]
     filter: FilterArgs,
 }
 
 impl Follow {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         output.notices(self.filter.doubts(self.include_system))?;
+        self.completeness.apply_to(output);
         let fields = |fields| {
             let kind = Some(event_pattern::Kind::Fields(fields));
             selector::Kind::EventPattern(v1::EventPattern { kind })

@@ -2,6 +2,7 @@
 
 use reckon_api::{Client, v1};
 
+use crate::arguments::completeness::CompletenessArgs;
 use crate::arguments::consistency::ConsistencyArgs;
 use crate::arguments::filter::FilterArgs;
 use crate::arguments::read_from::From;
@@ -12,7 +13,7 @@ use crate::output::answers::{Counted, print_count};
 use crate::output::events::{Shown, Until, print_all, print_until};
 use crate::output::failures::Failures;
 use crate::output::progress::show_count;
-use crate::output::removed::{OVERTAKEN, print_versions, report_doubt, report_gap, report_removed};
+use crate::output::removed::{report_doubt, report_overtaken, report_removed};
 
 /// Read the events of one stream.
 #[derive(Debug, clap::Args)]
@@ -74,6 +75,8 @@ struct ReadOptions {
     times: Times,
     #[command(flatten)]
     consistency: ConsistencyArgs,
+    #[command(flatten)]
+    completeness: CompletenessArgs,
 }
 
 impl ReadOptions {
@@ -84,7 +87,8 @@ impl ReadOptions {
 
 impl Read {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
-        let reading = client
+        self.options.completeness.apply_to(output);
+        let mut reading = client
             .read(v1::ReadRequest {
                 revisions_of: Vec::new(),
                 direction: self.options.direction(),
@@ -97,26 +101,16 @@ impl Read {
                 stream_id: self.stream.clone(),
             })
             .await?;
-        let header = *reading.header();
-        report_removed(header.removed, Some(&self.stream), output)?;
-        let last = print_versions(reading, None, output).await?;
-        // A removal during the read ends it early, if no event remains in its direction.
-        let ReadOptions { backward, limit, times, .. } = self.options;
-        match last.filter(|_| limit.is_none()) {
-            Some(last) if backward && times.since.is_none() => {
-                report_gap(header.first_version.cast_unsigned(), last, output)
-            }
-            Some(last) if !backward && times.until.is_none() => {
-                report_gap(last + 1, header.last_version.cast_unsigned() + 1, output)
-            }
-            _ => Ok(()),
-        }
+        report_removed(reading.header().removed, Some(&self.stream), output)?;
+        print_all(&mut reading, output, Shown::Version).await?;
+        report_overtaken(reading.is_overtaken(), output)
     }
 }
 
 impl ReadAll {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         output.notices(self.filter.doubts(self.include_system))?;
+        self.options.completeness.apply_to(output);
         if self.follow {
             return self.follow(client, output).await;
         }
@@ -126,7 +120,7 @@ impl ReadAll {
         let mut reading = client.read_all(self.request()).await?;
         report_removed(reading.header().removed, None, output)?;
         print_all(&mut reading, output, Shown::Position).await?;
-        output.notices(reading.is_overtaken().then(|| OVERTAKEN.to_owned()))?;
+        report_overtaken(reading.is_overtaken(), output)?;
         report_doubt(reading.has_doubt(), output)?;
         Failures::of_filter(reading.take_filter_failures()).report(output)
     }

@@ -190,7 +190,8 @@ fn connect_through(
         follow_health: false,
         ..Options::new(endpoints)
     };
-    Ok(Client::through_with_credentials(options, Arc::new(tunnel.clone()), credentials)?)
+    let client = Client::through_with_credentials(options, Arc::new(tunnel.clone()), credentials)?;
+    Ok(client.accept_incomplete())
 }
 
 #[cfg(test)]

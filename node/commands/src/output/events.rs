@@ -8,7 +8,7 @@ use crate::event_json::Printed;
 use crate::failure::Failure;
 use crate::format::{FAINT, STRONG};
 use crate::output::failures::Failures;
-use crate::output::removed::{OVERTAKEN, report_doubt, report_left_out};
+use crate::output::removed::{report_doubt, report_left_out, report_overtaken};
 use crate::output::{self, Output, print_wait};
 
 /// The maximum number of characters of an event's data in the text format.
@@ -95,7 +95,10 @@ pub(crate) async fn print_until(
     let mut failures = Failures::default();
     while let Some(followed) = following.next().await {
         report_left_out(following.take_left_out(), stream, output)?;
-        output.notices(following.take_overtaken().then(|| OVERTAKEN.to_owned()))?;
+        report_overtaken(following.take_overtaken(), output)?;
+        if !until.caught_up {
+            output.check_complete()?;
+        }
         report_doubt(following.take_doubt(), output)?;
         match followed {
             Ok(Followed::Events(events)) => {

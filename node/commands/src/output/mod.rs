@@ -31,6 +31,17 @@ pub struct Output {
     format: Format,
     colour: bool,
     to: Box<dyn Write>,
+    completeness: Completeness,
+}
+
+/// What missing events mean for a command.
+#[derive(Debug)]
+enum Completeness {
+    /// They cause a notice.
+    Optional,
+    Required,
+    /// The command must fail, with this message.
+    Violated(String),
 }
 
 impl Output {
@@ -40,14 +51,29 @@ impl Output {
         // A terminal shows each line of slow work at once.
         let to: Box<dyn Write> =
             if stdout.is_terminal() { Box::new(stdout) } else { Box::new(BufWriter::new(stdout)) };
-        Self { confirmation: Confirmation::Unattended, format, colour, to }
+        Self {
+            confirmation: Confirmation::Unattended,
+            format,
+            colour,
+            to,
+            completeness: Completeness::Optional,
+        }
     }
 
     #[cfg(test)]
     pub fn to_memory(format: Format) -> (Self, Written) {
         let written = Written::default();
         let confirmation = Confirmation::Unattended;
-        (Self { confirmation, format, colour: false, to: Box::new(written.clone()) }, written)
+        (
+            Self {
+                confirmation,
+                format,
+                colour: false,
+                to: Box::new(written.clone()),
+                completeness: Completeness::Optional,
+            },
+            written,
+        )
     }
 
     pub fn format(&self) -> Format {
@@ -128,8 +154,31 @@ impl Output {
         self.to.flush().map_err(Failure::Output)
     }
 
+    /// Turns later reports of missing events into a failure of the command.
+    pub fn require_complete(&mut self) {
+        self.completeness = Completeness::Required;
+    }
+
+    /// Reports that the output lacks events.
+    pub fn report_lack(&mut self, text: &str) -> Result<(), Failure> {
+        match self.completeness {
+            Completeness::Optional => return self.notice(text),
+            Completeness::Required => self.completeness = Completeness::Violated(text.to_owned()),
+            Completeness::Violated(_) => {}
+        }
+        Ok(())
+    }
+
+    /// Fails if the output lacks events that the command requires.
+    pub fn check_complete(&mut self) -> Result<(), Failure> {
+        let Completeness::Violated(message) = &self.completeness else { return Ok(()) };
+        let failure = Failure::refused(Reason::EventsMissing, message.clone());
+        self.flush().and(Err(failure))
+    }
+
     pub fn finish(&mut self) -> Result<(), Failure> {
-        self.flush()
+        self.flush()?;
+        self.check_complete()
     }
 }
 

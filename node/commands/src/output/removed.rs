@@ -21,6 +21,10 @@ pub fn report_doubt(doubt: bool, output: &mut Output) -> Result<(), Failure> {
     output.notices(doubt.then(|| DOUBT.to_owned()))
 }
 
+pub fn report_overtaken(is_overtaken: bool, output: &mut Output) -> Result<(), Failure> {
+    if is_overtaken { output.report_lack(OVERTAKEN) } else { Ok(()) }
+}
+
 /// Reports what an answer about all streams lacks.
 pub fn report_missing(
     removed: Option<v1::RemovedEvents>,
@@ -37,10 +41,10 @@ pub fn report_removed(
     stream: Option<&str>,
     output: &mut Output,
 ) -> Result<(), Failure> {
-    removed.map_or(Ok(()), |removed| output.notice(&describe_removed(removed, stream)))
+    removed.map_or(Ok(()), |removed| output.report_lack(&describe_removed(removed, stream)))
 }
 
-pub fn describe_removed(removed: v1::RemovedEvents, stream: Option<&str>) -> String {
+fn describe_removed(removed: v1::RemovedEvents, stream: Option<&str>) -> String {
     let Some(stream) = stream else {
         // Nodes before version 0.2.4 name no position, and also report removals that the call does not select.
         let lacks = removed.position.map_or("may lack removed events".to_owned(), |position| {
@@ -69,12 +73,12 @@ pub fn report_left_out(
     let v1::LeftOut { removed, future_positions, future_versions } = left_out.unwrap_or_default();
     report_removed(removed, stream.filter(|stream| *stream != ALL_STREAM), output)?;
     let ends = [(future_positions, "position", "store"), (future_versions, "version", "stream")];
-    output.notices(ends.into_iter().filter(|(gap, ..)| *gap > 0).map(|(gap, unit, whole)| {
+    ends.into_iter().filter(|(gap, ..)| *gap > 0).try_for_each(|(gap, unit, whole)| {
         let gap = count(gap, unit);
-        format!(
+        output.report_lack(&format!(
             "the start is {gap} after the end of the {whole}: events that get these are skipped"
-        )
-    }))
+        ))
+    })
 }
 
 /// Prints the events of one stream, and reports the versions that are missing between them. `first` is the version

@@ -13,7 +13,7 @@
 //! Files differ between members after an exception: a member was restarted during a pass, had to reclaim early because
 //! its disk was short of space, received files of another member, or needed too long for a pass (see `RUNS_MAX`). They
 //! become equal when they are next rewritten. Record files that different versions have written may stay different.
-//! So may the traces of a pass during which the store has reached feature level 8.
+//! So may the traces of a pass during which the store has reached feature level 8 or 10.
 //!
 //! # Which removed events leave, and when
 //!

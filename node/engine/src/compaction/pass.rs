@@ -65,13 +65,8 @@ impl Task {
             File::Records { name, positions, .. } => {
                 let removed = self.removed.in_file(positions)?;
                 let level = store.checkpoint().and_then(|last| level_of_state(&last.state).ok());
-                let is_traced = level >= Some(FeatureLevel::HOLDS);
-                store.rewrite_records(
-                    name,
-                    self.share,
-                    &|stored| removed.part_of(stored),
-                    is_traced,
-                )
+                let detail = level.and_then(FeatureLevel::trace_detail);
+                store.rewrite_records(name, self.share, &|stored| removed.part_of(stored), detail)
             }
             File::Run { name } => store.reclaim_run(name, self.share),
         }

@@ -82,9 +82,9 @@ pub(super) fn decide(
         }
     }
     if let Some(condition) = condition
-        && let Some(position) = condition::first_match(engine, condition)?
+        && let Some(refusal) = condition::refusal(engine, condition)?
     {
-        return Ok(Refusal::AppendConditionFailed { position }.into());
+        return Ok(refusal.into());
     }
     Ok(Decision::Assign(heads))
 }

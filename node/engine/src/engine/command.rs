@@ -36,7 +36,7 @@ use super::incarnation::IncarnationCommand;
 use super::keys::KeyCommand;
 use super::level::FeatureLevel;
 use super::links::LinkCommand;
-use super::query::AppendCondition;
+use super::query::{ACCEPTS_INCOMPLETE, AppendCondition};
 use super::scavenging::Scavenge;
 use super::schemas::SchemaCommand;
 use super::snapshots::SnapshotCommand;
@@ -188,6 +188,9 @@ pub fn level_needed(command: &[u8]) -> FeatureLevel {
         Some(&KIND_SUBSCRIPTION) if command.get(2) == Some(&KIND_CONFIRM_ERASURES) => {
             FeatureLevel::READERS
         }
+        Some(&KIND_APPEND_IF) if command.get(2).is_some_and(|it| it & ACCEPTS_INCOMPLETE != 0) => {
+            FeatureLevel::EXACT_TRACES
+        }
         Some(&KIND_IMPORT) if command.get(2) == Some(&(ImportMode::PreserveWhole as u8)) => {
             FeatureLevel::MOVES
         }
@@ -223,11 +226,11 @@ pub fn with_condition_from(command: &Bytes, from: u64) -> Result<Bytes, CorruptC
     let start = [reader.u8()?, reader.u8()?];
     debug_assert_eq!(start, [COMMAND_FORMAT_VERSION, KIND_APPEND_IF], "an append with a condition");
     let start = &command[..reader.at()];
-    AppendCondition::read_after(&mut reader)?;
+    let (_, accept_incomplete) = AppendCondition::read_scope(&mut reader)?;
     let rest = reader.rest();
     let mut buf = BytesMut::with_capacity(start.len() + 1 + varint_len(from) + rest.len());
     buf.put_slice(start);
-    AppendCondition::put_after(&mut buf, from.checked_sub(1));
+    AppendCondition::put_scope(&mut buf, from.checked_sub(1), accept_incomplete);
     buf.put_slice(rest);
     Ok(buf.freeze())
 }

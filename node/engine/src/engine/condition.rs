@@ -1,54 +1,99 @@
-//! Evaluates append conditions: finds the first event that matches. The heads of streams decide which events are
-//! removed, not this node's files, because nodes delete removed events from files at different times.
+//! Evaluates append conditions: finds the first event that matches. Truncated and scavenged events match too, unless
+//! their stream is deleted.
 //!
 //! A scan over many events takes long, and apply executes no other command meanwhile. Therefore the leader scans
 //! first, outside of apply and in steps. The command contains the position up to which no event matched: see
 //! [`super::ConditionScan`].
+//!
+//! Members reclaim removed events at different times, but only those whose removal is sealed. So apply can compare
+//! the removed events behind the last sealed removal. For earlier ones it returns the append to the leader.
+
+use std::ops::Range;
 
 use super::Engine;
 use super::candidates::{Candidates, Step};
 use super::error::ReadError;
+use super::head::{Head, StreamStatus};
 use super::layer::{Layer, record_at};
+use super::level::FeatureLevel;
+use super::notice::NOTICES_STREAM;
+use super::overlay::Overlay;
 use super::page::{Direction, RecordedEvent};
 use super::query::AppendCondition;
+use super::refusal::Refusal;
+use crate::event::StoredRecord;
 
 /// The result of scanning one layer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Scan {
-    /// The position of the first matching event.
+    /// The position of the first matching event, which is readable.
     Match(u64),
+    /// The position of the first matching event, which is removed.
+    Removed(u64),
     /// No event of the layer matches.
     NoMatch,
     /// The scan reached its work limit. No event below this position matches.
     Paused(u64),
 }
 
-/// The position of the first readable event that matches the condition.
-pub(super) fn first_match(
+/// Returns the removed versions of a stream that count for a condition. Lower versions do not count, and higher ones
+/// are readable.
+pub(super) type CountedVersions<'a> = dyn Fn(&str) -> Result<Range<u64>, ReadError> + 'a;
+
+/// Why the condition refuses an append; `None` if it holds.
+pub(super) fn refusal(
     engine: &Engine,
     condition: &AppendCondition,
-) -> Result<Option<u64>, ReadError> {
+) -> Result<Option<Refusal>, ReadError> {
     let Some(from) = condition.from() else { return Ok(None) };
-    let first_readable = |stream_id: &str| engine.first_readable(stream_id);
+    let counts_removed =
+        engine.level() >= FeatureLevel::EXACT_TRACES && !condition.accept_incomplete;
+    let may_be_reclaimed = counts_removed && has_sealed_removal(engine, from)?;
+    let counted = |stream_id: &str| {
+        let head = engine.head(stream_id)?.unwrap_or(Head::unused());
+        Ok(if counts_removed && !may_be_reclaimed {
+            truncated_versions(&engine.active, stream_id, &head)
+        } else {
+            head.first_version..head.first_version
+        })
+    };
     for layer in engine.ascending().filter(|layer| layer.positions().end > from) {
         let mut work_left = usize::MAX;
-        let scan = scan_layer(layer, condition, from, &mut work_left, &first_readable)?;
-        if let Scan::Match(position) = scan {
-            return Ok(Some(position));
+        match scan_layer(layer, condition, from, &mut work_left, &counted)? {
+            Scan::Match(position) => return Ok(Some(Refusal::AppendConditionFailed { position })),
+            Scan::Removed(position) => return Ok(Some(Refusal::RemovedEventMatches { position })),
+            Scan::NoMatch | Scan::Paused(_) => {}
         }
     }
-    Ok(None)
+    Ok(may_be_reclaimed.then_some(Refusal::Outdated))
 }
 
-/// Scans one layer for the first match. `first_readable` returns the first readable version of a stream. The scan
-/// subtracts the examined index entries and records from `work_left`. It pauses when nothing is left, but always
-/// makes progress.
+/// Whether the notice of a removal is at or after a position, and below the active overlay.
+fn has_sealed_removal(engine: &Engine, position: u64) -> Result<bool, ReadError> {
+    if position >= engine.active.start() {
+        return Ok(false);
+    }
+    Ok(engine.layers.head(NOTICES_STREAM)?.is_some_and(|head| head.last_position >= position))
+}
+
+/// The removed versions of a stream since its last deletion in an overlay. Reads no file.
+pub(super) fn truncated_versions(overlay: &Overlay, stream_id: &str, head: &Head) -> Range<u64> {
+    let life_start = if head.status == StreamStatus::Live {
+        overlay.snapshots_here(stream_id).map_or(0, |snapshots| snapshots.first_version())
+    } else {
+        head.first_version
+    };
+    life_start..head.first_version
+}
+
+/// Scans one layer for the first match. The scan subtracts the examined index entries and records from `work_left`.
+/// It pauses when nothing is left, but always makes progress.
 pub(super) fn scan_layer(
     layer: &dyn Layer,
     condition: &AppendCondition,
     from: u64,
     work_left: &mut usize,
-    first_readable: &dyn Fn(&str) -> Result<u64, ReadError>,
+    counted: &CountedVersions<'_>,
 ) -> Result<Scan, ReadError> {
     let Some(first) = layer.record_from(from)? else { return Ok(Scan::NoMatch) };
     let items = &condition.query.items;
@@ -64,28 +109,37 @@ pub(super) fn scan_layer(
         records += 1;
         let Some(stored) = record_at(layer, position)? else { continue };
         passed = passed.max(stored.end_position());
-        if stored.record.is_system() {
-            continue;
-        }
-        // Match first: the stream's head is looked up only for events that would refuse the append.
-        let matching = RecordedEvent::of(&stored)
-            .filter(|event| event.position >= from && condition.query.matches(&event.event()));
-        let mut readable_from = None;
-        let mut found = None;
-        for event in matching {
-            let first_version = match readable_from {
-                Some(version) => version,
-                None => *readable_from.insert(first_readable(event.stream_id())?),
-            };
-            if event.version >= first_version {
-                found = Some(event.position);
-                break;
-            }
-        }
-        if let Some(position) = found {
-            break Scan::Match(position);
+        if let Some(found) = find_in_record(&stored, condition, from, counted)? {
+            break found;
         }
     };
     *work_left = work_max.saturating_sub(records + candidates.seeks());
     Ok(scan)
+}
+
+fn find_in_record(
+    stored: &StoredRecord,
+    condition: &AppendCondition,
+    from: u64,
+    counted: &CountedVersions<'_>,
+) -> Result<Option<Scan>, ReadError> {
+    if stored.record.is_system() {
+        return Ok(None);
+    }
+    // Match first: the stream's head is looked up only for events that would refuse the append.
+    let mut matching = RecordedEvent::of(stored)
+        .filter(|event| event.position >= from && condition.query.matches(&event.event()))
+        .peekable();
+    if matching.peek().is_none() {
+        return Ok(None);
+    }
+    let removed = counted(stored.record.stream_id())?;
+    let first_version = if condition.accept_incomplete { removed.end } else { removed.start };
+    Ok(matching.find(|event| event.version >= first_version).map(|event| {
+        if removed.contains(&event.version) {
+            Scan::Removed(event.position)
+        } else {
+            Scan::Match(event.position)
+        }
+    }))
 }

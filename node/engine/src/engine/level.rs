@@ -12,6 +12,7 @@ use super::files::OpenError;
 use super::small_state::CorruptState;
 use crate::limits;
 use crate::storage::SealHash;
+use crate::storage::traces::TraceDetail;
 
 /// A feature level. Each member reports the highest level that it supports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -102,6 +103,17 @@ impl FeatureLevel {
             SealHash::Blake3
         } else {
             SealHash::Sha256
+        }
+    }
+
+    /// The traces that a reclaim leaves; `None`: members of this level cannot read any.
+    pub(crate) const fn trace_detail(self) -> Option<TraceDetail> {
+        if self.0 >= Self::EXACT_TRACES.0 {
+            Some(TraceDetail::TagSets)
+        } else if self.0 >= Self::HOLDS.0 {
+            Some(TraceDetail::Tags)
+        } else {
+            None
         }
     }
 

@@ -157,12 +157,13 @@ fn read_for_ids(ids: impl Iterator<Item = [u8; 16]>, layers: &Layers) -> Result<
 
 fn read_for_condition(condition: &AppendCondition, layers: &Layers) -> Result<(), ReadError> {
     let Some(from) = condition.from() else { return Ok(()) };
-    let first_readable =
-        |stream_id: &str| Ok(layers.head(stream_id)?.map_or(0, |head| head.first_version));
+    // Continues after removed events, because apply may ignore them.
+    let counted = |stream_id: &str| {
+        Ok(layers.head(stream_id)?.map_or(0..0, |head| head.first_version..head.first_version))
+    };
     let mut work_left = CONDITION_STEP_WORK_MAX;
     for layer in layers.sealed_newest_first().rev().filter(|layer| layer.positions().end > from) {
-        if condition::scan_layer(layer, condition, from, &mut work_left, &first_readable)?
-            != Scan::NoMatch
+        if condition::scan_layer(layer, condition, from, &mut work_left, &counted)? != Scan::NoMatch
         {
             break;
         }

@@ -4,9 +4,16 @@
 use bytes::BufMut;
 
 use super::command::CorruptCommand;
+use super::layer::Posting;
 use super::level::FIRST_QUERY_LIMITS as LIMITS;
+use super::page::RecordedEvent;
+use super::select::{HasKey, Select, SelectError, all_of, any_of};
 use crate::event::EventView;
 use crate::event::codec::{Malformed, Reader, prefixed_len, put_prefixed, put_varint, varint_len};
+
+/// The flags in the first byte of an encoded condition.
+const HAS_POSITION: u8 = 1;
+pub(super) const ACCEPTS_INCOMPLETE: u8 = 1 << 1;
 
 /// Selects events that match any of the items.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -22,19 +29,36 @@ pub struct QueryItem {
     pub tags: Vec<String>,
 }
 
-/// Refuses an append if an event matches: a dynamic consistency boundary. Events of system streams are ignored.
+/// Refuses an append if an event matches: a dynamic consistency boundary. Events of system streams and of
+/// deleted streams are ignored.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AppendCondition {
     /// At least one item.
     pub query: Query,
     /// Only events above this position are checked; `None`: all events.
     pub after_position: Option<u64>,
+    /// Whether truncated and scavenged events are ignored too.
+    pub accept_incomplete: bool,
 }
 
 impl Query {
     /// Whether the event matches.
     pub fn matches(&self, event: &EventView<'_>) -> bool {
         self.items.iter().any(|item| item.matches(event))
+    }
+}
+
+impl Select for Query {
+    fn candidates(&self) -> Option<&[QueryItem]> {
+        Some(&self.items)
+    }
+
+    fn selects_by_keys(&self, _stream_id: Option<&str>, has_key: &HasKey<'_>) -> Option<bool> {
+        any_of(self.items.iter().map(|item| item.matches_by_keys(has_key)))
+    }
+
+    fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {
+        Ok(self.matches(&event.event()))
     }
 }
 
@@ -45,6 +69,13 @@ impl QueryItem {
             || self.types.is_empty() || self.types.iter().any(|name| name == event.event_type);
         let tagged = || self.tags.iter().all(|tag| event.tags.iter().any(|own| own == tag));
         of_type() && tagged()
+    }
+
+    /// Whether a removed event matches. `None`: its keys do not decide that.
+    pub(crate) fn matches_by_keys(&self, has_key: &HasKey<'_>) -> Option<bool> {
+        let types = self.types.iter().map(|name| has_key(Posting::Type(name)));
+        let of_type = if self.types.is_empty() { Some(true) } else { any_of(types) };
+        all_of(self.tags.iter().map(|tag| has_key(Posting::Tag(tag))).chain([of_type]))
     }
 
     fn encoded_len(&self) -> usize {
@@ -68,7 +99,7 @@ impl AppendCondition {
     }
 
     pub(super) fn put(&self, buf: &mut impl BufMut) {
-        Self::put_after(buf, self.after_position);
+        Self::put_scope(buf, self.after_position, self.accept_incomplete);
         put_varint(buf, self.query.items.len() as u64);
         for item in &self.query.items {
             put_texts(buf, &item.types);
@@ -76,23 +107,32 @@ impl AppendCondition {
         }
     }
 
-    pub(super) fn put_after(buf: &mut impl BufMut, after_position: Option<u64>) {
-        buf.put_u8(u8::from(after_position.is_some()));
+    /// Encodes the fields before the query.
+    pub(super) fn put_scope(
+        buf: &mut impl BufMut,
+        after_position: Option<u64>,
+        accept_incomplete: bool,
+    ) {
+        let position_flag = if after_position.is_some() { HAS_POSITION } else { 0 };
+        let incomplete_flag = if accept_incomplete { ACCEPTS_INCOMPLETE } else { 0 };
+        buf.put_u8(position_flag | incomplete_flag);
         if let Some(position) = after_position {
             put_varint(buf, position);
         }
     }
 
-    pub(super) fn read_after(reader: &mut Reader<'_>) -> Result<Option<u64>, Malformed> {
-        Ok(match reader.u8()? {
-            0 => None,
-            1 => Some(reader.varint()?),
-            _ => return Err(Malformed::NumberTooLarge),
-        })
+    /// Decodes `after_position` and `accept_incomplete`.
+    pub(super) fn read_scope(reader: &mut Reader<'_>) -> Result<(Option<u64>, bool), Malformed> {
+        let flags = reader.u8()?;
+        if flags & !(HAS_POSITION | ACCEPTS_INCOMPLETE) != 0 {
+            return Err(Malformed::NumberTooLarge);
+        }
+        let after_position = (flags & HAS_POSITION != 0).then(|| reader.varint()).transpose()?;
+        Ok((after_position, flags & ACCEPTS_INCOMPLETE != 0))
     }
 
     pub(super) fn read(reader: &mut Reader<'_>) -> Result<Self, CorruptCommand> {
-        let after_position = Self::read_after(reader)?;
+        let (after_position, accept_incomplete) = Self::read_scope(reader)?;
         let count = bounded(reader.varint()?, LIMITS.items)?;
         if count == 0 {
             return Err(CorruptCommand::EmptyQuery);
@@ -106,7 +146,7 @@ impl AppendCondition {
             items.push(QueryItem { types, tags });
         }
         bounded(terms as u64, LIMITS.terms)?;
-        Ok(Self { query: Query { items }, after_position })
+        Ok(Self { query: Query { items }, after_position, accept_incomplete })
     }
 }
 

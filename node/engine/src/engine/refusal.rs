@@ -33,6 +33,9 @@ pub enum Refusal {
     /// `position` is that of the first matching event.
     #[error("the event at position {position} matches the append's condition")]
     AppendConditionFailed { position: u64 },
+    /// The truncated or scavenged event at this position matches the append condition.
+    #[error("the removed event at position {position} matches the append's condition")]
+    RemovedEventMatches { position: u64 },
     /// The id exists with other content, in another stream or in another order; or only some ids of the append exist;
     /// or the append contains the id twice.
     #[error("event id {event_id} is already in use")]
@@ -67,8 +70,8 @@ pub enum Refusal {
     Import(#[from] ImportRefusal),
     #[error(transparent)]
     Key(#[from] KeyRefusal),
-    /// The leader must validate and encrypt the command again.
-    #[error("schemas or encryption keys have changed since the request was prepared")]
+    /// The leader must validate and encrypt the command again, and check its condition.
+    #[error("schemas, encryption keys or removals have changed since the request was prepared")]
     Outdated,
     /// The store is closed.
     #[error("a standby has replaced this store")]

@@ -120,11 +120,7 @@ impl Term {
             Condition::Types(types) => has_type(types),
             Condition::AnyTag(tags) => any_of(tags.iter().map(has_tag)),
             Condition::AllTags(tags) => all_of(tags.iter().map(has_tag)),
-            Condition::Query(items) => any_of(
-                items
-                    .iter()
-                    .map(|it| all_of(it.tags.iter().map(has_tag).chain([has_type(&it.types)]))),
-            ),
+            Condition::Query(items) => any_of(items.iter().map(|it| it.matches_by_keys(has_key))),
             other => other.holds_for_stream(stream_id?),
         };
         Some(holds? != self.negate)

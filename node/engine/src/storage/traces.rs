@@ -4,11 +4,13 @@
 //! |---|---|---|
 //! | `O` kind | [`Trace`] | all of the run |
 //! | `P` life | stream `00` first version | names a life |
-//! | `Y` kind, hash, life, type hash | [`Trace`] | with a type, tag, causation id or correlation id |
+//! | `Y` kind, hash, life, type hash, hash of all tags | [`Trace`] | with a type, tag, causation id or correlation id |
 //! | `Z` kind, stream `00` first version | [`Trace`] | of one life of a stream |
 //!
 //! A *life* is a stream from its creation to its deletion. Merges join the traces of equal keys, so their space grows
 //! with the number of distinct keys, not with that of events.
+//!
+//! Only the key of a tag of truncated events ends with the hash of all tags: see [`TraceDetail::TagSets`].
 
 use std::ops::Range;
 
@@ -42,6 +44,15 @@ pub enum RemovalKind {
     Truncated = 0,
     /// Together with their stream.
     Deleted = 1,
+}
+
+/// What the traces of a reclaim tell apart.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TraceDetail {
+    /// Each tag on its own, so it stays unknown whether one event had two tags.
+    Tags,
+    /// Also the sets of tags. Two keys with the same end then describe the same events, which have both tags.
+    TagSets,
 }
 
 /// The hash of a life. The keys of deleted events only tell system streams from others, which saves most of them.
@@ -135,9 +146,16 @@ pub fn key_prefix(kind: RemovalKind, posting: Posting, text: &str) -> Vec<u8> {
     [[OF_KEY, kind as u8].as_slice(), &hash(&[&[posting as u8], text.as_bytes()])].concat()
 }
 
-/// Ends the keys of types and tags.
+/// Follows the life in the keys of types and tags.
 pub fn type_hash(event_type: &str) -> [u8; 4] {
     (XxHash3_64::oneshot(event_type.as_bytes()) as u32).to_be_bytes()
+}
+
+/// The hash of all tags of an event.
+pub(super) fn tag_set_hash<'a>(tags: impl Iterator<Item = &'a str>) -> [u8; 8] {
+    // Tags have no control characters.
+    let parts: Vec<&[u8]> = tags.flat_map(|tag| [tag.as_bytes(), &[0]]).collect();
+    hash(&parts)
 }
 
 /// Whether the value of a key is a [`Trace`].

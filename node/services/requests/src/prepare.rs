@@ -2,6 +2,7 @@
 //!
 //! The leader validates the plain events, encrypts them, and stamps the append with the revision of the schemas. If
 //! schemas or keys change before the command is applied, apply refuses it as outdated, and the leader prepares it again.
+//! The same happens if apply cannot compare an append condition with removed events.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -93,10 +94,10 @@ impl Preparer {
         &self,
         member: &Member,
         plain: &[Bytes],
-        mut turn: Option<&mut Turn>,
+        turn: Option<&mut Turn>,
         deadline: Instant,
     ) -> Result<Results<Outcome>, Status> {
-        let mut results = self.propose_once(member, plain, turn.as_deref_mut(), deadline).await?;
+        let mut results = self.propose_once(member, plain, turn, deadline).await?;
         while results.iter().any(is_outdated) {
             let mut again = Vec::new();
             for (command, result) in plain.iter().zip(&results) {
@@ -107,7 +108,8 @@ impl Preparer {
             tokio::time::sleep(OUTDATED_PAUSE).await;
             self.refresh_schemas_and_keys(member);
             let repeated = if Instant::now() < deadline {
-                Box::pin(self.propose_once(member, &again, turn.as_deref_mut(), deadline)).await
+                // The turn has passed, and the conditions may not be cheap any more.
+                Box::pin(self.propose_once(member, &again, None, deadline)).await
             } else {
                 Err(deadline_exceeded())
             };
@@ -199,15 +201,26 @@ impl Preparer {
         deadline: Instant,
     ) -> Result<Results<Outcome>, Status> {
         self.catch_up(member, deadline).await?;
-        if self.is_plain() {
-            let outcomes = self.propose_prepared(member, plain.to_vec(), turn, deadline).await?;
+        let is_cheap = |command: &Bytes| condition::is_cheap(member, command);
+        let checks_conditions = turn.is_none() && !plain.iter().all(is_cheap);
+        let is_plain = self.is_plain();
+        if is_plain && !checks_conditions {
+            let outcomes = propose_prepared(member, plain.to_vec(), turn, deadline).await?;
             return Ok(outcomes.into_iter().map(Ok).collect());
         }
-        let preparing = self.prepare_and_confirm(member, plain, turn.as_deref_mut(), deadline);
-        let mut prepared = Box::pin(preparing).await?;
+        let mut prepared = if is_plain {
+            plain.iter().cloned().map(Ok).collect()
+        } else {
+            Box::pin(self.prepare_and_confirm(member, plain, turn.as_deref_mut(), deadline)).await?
+        };
+        for result in &mut prepared {
+            if checks_conditions && let Ok(command) = result {
+                let checking = self.conditions.checked(member, std::mem::take(command), deadline);
+                *result = Box::pin(checking).await;
+            }
+        }
         let commands = prepared.iter_mut().flatten().map(std::mem::take).collect();
-        let mut outcomes =
-            self.propose_prepared(member, commands, turn, deadline).await?.into_iter();
+        let mut outcomes = propose_prepared(member, commands, turn, deadline).await?.into_iter();
         let results = prepared.into_iter().map(|command| {
             command.map(|_proposed| outcomes.next().expect("each command has an outcome"))
         });
@@ -217,33 +230,6 @@ impl Preparer {
     /// Whether commands need no validation, no stamp and no encryption.
     fn is_plain(&self) -> bool {
         !self.needs_stamps.load(Ordering::Acquire) && !self.node.keys().has_seen_rule()
-    }
-
-    async fn propose_prepared(
-        &self,
-        member: &Member,
-        mut commands: Vec<Bytes>,
-        turn: Option<&mut Turn>,
-        deadline: Instant,
-    ) -> Result<Vec<Outcome>, Status> {
-        if let Some(turn) = turn {
-            turn.pass().await;
-        } else {
-            for command in &mut commands {
-                if !condition::is_cheap(member, command) {
-                    let checking =
-                        self.conditions.checked(member, std::mem::take(command), deadline);
-                    *command = Box::pin(checking).await?;
-                }
-            }
-        }
-        if commands.is_empty() {
-            return Ok(Vec::new());
-        }
-        stall::wait(member, deadline, member.proposer().propose_all(commands))
-            .await
-            .map_err(GaveUp::after_proposal)?
-            .map_err(|error| not_decided(&error))
     }
 
     /// Apply never sees the refusals of a preparation, so they must be based on the state of a confirmed leader.
@@ -309,6 +295,24 @@ impl Preparer {
         }
         Ok(prepared)
     }
+}
+
+async fn propose_prepared(
+    member: &Member,
+    commands: Vec<Bytes>,
+    turn: Option<&mut Turn>,
+    deadline: Instant,
+) -> Result<Vec<Outcome>, Status> {
+    if let Some(turn) = turn {
+        turn.pass().await;
+    }
+    if commands.is_empty() {
+        return Ok(Vec::new());
+    }
+    stall::wait(member, deadline, member.proposer().propose_all(commands))
+        .await
+        .map_err(GaveUp::after_proposal)?
+        .map_err(|error| not_decided(&error))
 }
 
 fn is_outdated(result: &Result<Outcome, Status>) -> bool {

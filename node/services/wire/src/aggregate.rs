@@ -151,6 +151,29 @@ pub fn events_removed(attempts: usize) -> Status {
     )
 }
 
+/// The refusal of an aggregation that lacks removed events. `None`: the store cannot tell whether it does.
+pub fn aggregate_incomplete(removed: Option<v1::RemovedEvents>) -> Status {
+    const REMEDY: &str = "set `accept_incomplete` to aggregate only the remaining events";
+    match removed {
+        None => Reason::EventsMissing.plain(format!(
+            "the store cannot tell whether a removed event is selected; begin after the removed events, or {REMEDY}"
+        )),
+        Some(v1::RemovedEvents { position: Some(position), .. }) => Reason::EventsMissing.status(
+            format!(
+                "selected events are removed, such as the one at position {position}; begin after them, or {REMEDY}"
+            ),
+            [("position", position.to_string())],
+        ),
+        Some(v1::RemovedEvents { first_version, .. }) => Reason::EventsMissing.status(
+            format!(
+                "the events of the stream below version {first_version} are removed; set `from_snapshot` to begin \
+                 a fold with a snapshot of them, or {REMEDY}"
+            ),
+            [("first_version", first_version.to_string())],
+        ),
+    }
+}
+
 /// The refusal of an aggregation without a selection of events.
 pub fn no_source() -> Status {
     empty_field("events", "select the events of a stream or of all streams")

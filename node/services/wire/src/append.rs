@@ -148,7 +148,22 @@ fn condition(given: &v1::AppendCondition) -> Result<AppendCondition, Status> {
         .as_ref()
         .ok_or_else(|| empty_field("condition.query", "set the query, or omit the condition"))?;
     let items = query_items("condition.query", query).map_err(filter_status)?;
-    Ok(AppendCondition { query: Query { items }, after_position: after_position(given)? })
+    Ok(AppendCondition {
+        query: Query { items },
+        after_position: after_position(given)?,
+        accept_incomplete: given.accept_incomplete,
+    })
+}
+
+/// The refusal of an append whose condition may match a reclaimed event at or near a position.
+pub fn condition_in_doubt(position: u64) -> Status {
+    Reason::EventsMissing.status(
+        format!(
+            "the store cannot tell whether a removed event from position {position} on matches the append condition; \
+             set `accept_incomplete` if removed events do not count"
+        ),
+        [("position", position.to_string())],
+    )
 }
 
 /// Returns the last position that the condition does not check. `None`: it checks all positions.

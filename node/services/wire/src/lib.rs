@@ -24,12 +24,12 @@ mod subscription;
 mod tests;
 
 pub use aggregate::{
-    check_fold_from_snapshot, empty_sum_field, event_reference, events_removed,
-    invalid_initial_state, no_source, not_aggregatable, outdated_snapshot,
+    aggregate_incomplete, check_fold_from_snapshot, empty_sum_field, event_reference,
+    events_removed, invalid_initial_state, no_source, not_aggregatable, outdated_snapshot,
     removed_without_snapshot, snapshot_not_aggregatable,
 };
 pub use answer::{append_response, event, list_response, notice, outcome_mismatch, stream_info};
-pub use append::{Dialect, append_command, attempt, batch_trace, no_append};
+pub use append::{Dialect, append_command, attempt, batch_trace, condition_in_doubt, no_append};
 pub use archive::{
     archive, archive_not_found, archive_page_token, check_archive_deletion, check_archive_target,
 };

@@ -74,6 +74,13 @@ pub fn refusal_status(refusal: &Refusal) -> Status {
             ),
             [("position", position.to_string())],
         ),
+        Refusal::RemovedEventMatches { position } => Reason::AppendConditionFailed.status(
+            format!(
+                "the truncated or scavenged event at position {position} matches the append \
+                 condition; set `accept_incomplete` if removed events do not count"
+            ),
+            [("position", position.to_string()), ("removed", true.to_string())],
+        ),
         Refusal::EventIdReused { event_id } => Reason::EventIdReused.status(
             format!(
                 "event id {event_id} is already used by another append: a retry must contain the \

@@ -48,6 +48,14 @@ pub fn query_of(Items(items): &Items) -> Query {
     Query { items: items.iter().map(item).collect() }
 }
 
+pub fn condition_of(condition: &Condition) -> AppendCondition {
+    AppendCondition {
+        query: query_of(&condition.items),
+        after_position: condition.after_position,
+        accept_incomplete: condition.accept_incomplete,
+    }
+}
+
 fn draft_of(event: &Event) -> EventDraft<'_> {
     let Event { id, event_type, tags, data } = event;
     let mut draft = EventDraft::new(Uuid::from_u128(*id), event_type, data);
@@ -64,10 +72,7 @@ fn command_of(parts: &[Part], condition: Option<&Condition>) -> Bytes {
             StreamAppend { expectation: part.expectation, record }
         })
         .collect();
-    let condition = condition.map(|Condition { items, after_position }| AppendCondition {
-        query: query_of(items),
-        after_position: *after_position,
-    });
+    let condition = condition.map(condition_of);
     Command::Append { appends, condition, checks: Vec::new() }.encode()
 }
 
@@ -173,6 +178,7 @@ impl History {
                     items: items_of(query),
                     after_position: after
                         .map(|after| after.index(self.model.events.len() + 2) as u64),
+                    accept_incomplete: self.sent.len() % 4 == 3,
                 });
                 let outcome = self.model.append(&parts, condition.as_ref());
                 let command = command_of(&parts, condition.as_ref());

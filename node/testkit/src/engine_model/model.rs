@@ -43,6 +43,7 @@ pub struct Items(pub Vec<(Vec<&'static str>, Vec<&'static str>)>);
 pub struct Condition {
     pub items: Items,
     pub after_position: Option<u64>,
+    pub accept_incomplete: bool,
 }
 
 /// The content of an event.
@@ -106,6 +107,8 @@ pub struct Model {
     pub activated: bool,
     pub node_ids: BTreeMap<String, u64>,
     pub seals: u64,
+    /// The position at which the last seal ends.
+    sealed_end: u64,
     pub changed: bool,
     pub level: FeatureLevel,
     pub snapshots: Snapshots,
@@ -172,6 +175,7 @@ impl Default for Model {
             activated: false,
             node_ids: BTreeMap::new(),
             seals: 0,
+            sealed_end: 0,
             changed: false,
             level: FeatureLevel::FIRST,
             snapshots: Snapshots::new(),
@@ -271,17 +275,47 @@ impl Model {
         if let Some(part) = parts.iter().find(|part| !self.is_met(part.stream, part.expectation)) {
             return Err(self.wrong_version_refusal(part.stream, part.expectation));
         }
-        if let Some(Condition { items, after_position }) = condition {
-            let counts = |stored: &&Stored| {
-                after_position.is_none_or(|after| stored.position > after)
-                    && !is_system(&stored.stream)
-                    && items.matches(stored)
-            };
-            if let Some(found) = self.readable().find(counts) {
-                return Err(Refusal::AppendConditionFailed { position: found.position });
-            }
+        condition.and_then(|condition| self.check_condition(condition)).map_or(Ok(None), Err)
+    }
+
+    /// Whether an event was truncated or scavenged, and its stream was not deleted since.
+    pub fn is_truncated(&self, stored: &Stored) -> bool {
+        if stored.content == Content::Hidden {
+            return false;
         }
-        Ok(None)
+        let stream = &self.streams[&stored.stream];
+        let life_start = self.deleted_before.get(&stored.stream).copied().unwrap_or(0);
+        stream.status == StreamStatus::Live
+            && (life_start..stream.first_version).contains(&stored.version)
+    }
+
+    /// The events that fail a condition, in the order of their positions.
+    pub fn matching(&self, condition: &Condition) -> impl Iterator<Item = &Stored> {
+        self.events.iter().filter(move |stored| {
+            condition.after_position.is_none_or(|after| stored.position > after)
+                && !is_system(&stored.stream)
+                && condition.items.matches(stored)
+                && (self.is_readable(stored)
+                    || (!condition.accept_incomplete && self.is_truncated(stored)))
+        })
+    }
+
+    /// The decision of apply, which leaves the events before a sealed removal to the leader.
+    fn check_condition(&self, condition: &Condition) -> Option<Refusal> {
+        let counts_removed =
+            self.level >= FeatureLevel::EXACT_TRACES && !condition.accept_incomplete;
+        let sealed = condition.after_position.map_or(0, |after| after + 1)..self.sealed_end;
+        let is_sealed_removal =
+            |it: &Stored| it.stream == NOTICES_STREAM && sealed.contains(&it.position);
+        let is_left_to_leader = counts_removed && self.events.iter().any(is_sealed_removal);
+        let compares_removed = counts_removed && !is_left_to_leader;
+        match self.matching(condition).find(|it| compares_removed || self.is_readable(it)) {
+            Some(found) if self.is_readable(found) => {
+                Some(Refusal::AppendConditionFailed { position: found.position })
+            }
+            Some(found) => Some(Refusal::RemovedEventMatches { position: found.position }),
+            None => is_left_to_leader.then_some(Refusal::Outdated),
+        }
     }
 
     fn original_result(&self, parts: &[Part]) -> Result<Appended, Refusal> {
@@ -469,6 +503,7 @@ impl Model {
 
     /// Seals at the end of a group with a seal command.
     pub fn seal(&mut self) -> Outcome {
+        self.sealed_end = self.next_position();
         self.seals += u64::from(std::mem::take(&mut self.changed));
         Outcome::Sealed { seal: self.seals, position: self.next_position() }
     }

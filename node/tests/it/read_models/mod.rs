@@ -10,6 +10,7 @@ mod effects;
 mod histories;
 mod rebuilds;
 mod stops;
+mod upgrade;
 mod values;
 
 use std::fs;

@@ -7,7 +7,7 @@ use reckon_testkit::{Store, one_node, reckon};
 use crate::client_calls::{append, event};
 use crate::command_table::check_commands;
 
-const LOST: &str = "lacks removed events, such as the one at position";
+const LOST: &str = "error: lacks removed events, such as the one at position";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reports_are_exact_also_after_a_restart() {

@@ -2,6 +2,7 @@
 
 mod answers;
 mod calls;
+mod defaults;
 mod followers;
 mod holds;
 mod links;

@@ -70,7 +70,12 @@ pub async fn condition_checks_only_events_after_the_read(calls: Calls) {
     #[expect(deprecated, reason = "the server still accepts this field")]
     let by_event = |after_position, from_position| {
         let query = Some(query(items()));
-        let condition = Some(v1::AppendCondition { query, after_position, from_position });
+        let condition = Some(v1::AppendCondition {
+            query,
+            after_position,
+            from_position,
+            accept_incomplete: false,
+        });
         v1::AppendRequest { condition, ..one_event("A", &[&tag]) }
     };
     let status = expect_refusal(

@@ -75,7 +75,9 @@ impl Replay<'_> {
             revisions_of: if upcast { saved.keys().cloned().collect() } else { Vec::new() },
             ..Default::default()
         };
-        let Some(mut rest) = if_found(self.client.read(request).await)? else { return Ok(None) };
+        // The fold knows which removed events its snapshot includes.
+        let client = self.client.clone().accept_incomplete();
+        let Some(mut rest) = if_found(client.read(request).await)? else { return Ok(None) };
         Ok(Some(OpenRead { first: rest.try_next().await?, rest }))
     }
 

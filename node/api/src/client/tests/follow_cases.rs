@@ -131,6 +131,7 @@ async fn follower_passes_the_shared_cases() {
         let (listener, requests) =
             (TcpListener::bind("127.0.0.1:0").await.unwrap(), Arc::default());
         let client = Client::new(options([listener.local_addr().unwrap()])).unwrap();
+        let client = client.accept_incomplete();
         let server =
             CaseServer { answers: case["answers"].clone(), requests: Arc::clone(&requests) };
         let incoming = tokio_stream::wrappers::TcpListenerStream::new(listener);

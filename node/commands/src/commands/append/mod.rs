@@ -77,6 +77,10 @@ pub struct Append {
     #[arg(long, value_name = "NEXT_POSITION", requires = "if_none")]
     after: Option<u64>,
 
+    /// With --if-none, check only readable events. Otherwise truncated and scavenged events match too.
+    #[arg(long, requires = "if_none")]
+    accept_incomplete: bool,
+
     /// Append many events: JSON lines or a JSON array from a file, or from standard input with -. Each line has `stream`, `type` and
     /// `data`, and optionally the other fields that `read --output json` prints. If the lines have an `event_id`, the
     /// import can be repeated, and appends only the events that are missing or were removed.
@@ -128,10 +132,11 @@ impl Append {
 
     fn condition(&self) -> Option<v1::AppendCondition> {
         let query = (!self.if_none.is_empty()).then(|| query(&self.if_none))?;
-        Some(match self.after {
+        let condition = match self.after {
             Some(next_position) => v1::AppendCondition::nothing_since(query, next_position),
             None => v1::AppendCondition { query: Some(query), ..v1::AppendCondition::default() },
-        })
+        };
+        Some(v1::AppendCondition { accept_incomplete: self.accept_incomplete, ..condition })
     }
 
     fn event(&self) -> Result<(&str, v1::NewEvent), Failure> {

@@ -91,6 +91,7 @@ impl Graph {
             include_system: self.options.include_system,
             consistency: self.options.consistency.to_message(),
         };
+        self.options.completeness.apply_to(output);
         let answer = client.causation_graph(request).await?;
         report_missing(answer.removed, answer.doubt, output)?;
         match &answer.graph {

@@ -7,6 +7,7 @@ use graph::Graph;
 use reckon_api::{Client, v1};
 use serde::Serialize;
 
+use crate::arguments::completeness::CompletenessArgs;
 use crate::arguments::consistency::ConsistencyArgs;
 use crate::event_json::Printed;
 use crate::failure::Failure;
@@ -117,6 +118,8 @@ struct Options {
     include_system: bool,
     #[command(flatten)]
     consistency: ConsistencyArgs,
+    #[command(flatten)]
+    completeness: CompletenessArgs,
 }
 
 #[derive(Debug, Clone, Copy, clap::Args)]
@@ -196,6 +199,7 @@ impl Show {
 
 impl Effects {
     async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        self.options.completeness.apply_to(output);
         let request = v1::EffectsRequest {
             event_id: self.event,
             page_size: self.limit.page_size(),
@@ -214,6 +218,7 @@ impl Effects {
 
 impl Correlated {
     async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        self.options.completeness.apply_to(output);
         let request = v1::CorrelatedRequest {
             correlation_id: self.correlation,
             page_size: self.limit.page_size(),
@@ -243,6 +248,7 @@ struct PrintedChain<'a> {
 
 impl Chain {
     async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
+        self.options.completeness.apply_to(output);
         let request = v1::ChainRequest {
             event_id: self.event,
             include_system: self.options.include_system,

@@ -7,6 +7,7 @@ use futures::TryStreamExt as _;
 use reckon_api::{Client, Reason, v1};
 use serde::Serialize;
 
+use crate::arguments::completeness::CompletenessArgs;
 use crate::arguments::consistency::ConsistencyArgs;
 use crate::arguments::names::{hidden_system, literal_wildcard};
 use crate::arguments::time::{MOMENT, Moment};
@@ -74,6 +75,8 @@ pub struct VersionAt {
     /// The time, inclusive: RFC 3339, µs since 1970, `now`, or relative such as -1h.
     #[arg(value_name = MOMENT, allow_hyphen_values = true)]
     time: Moment,
+    #[command(flatten)]
+    completeness: CompletenessArgs,
     #[command(flatten)]
     consistency: ConsistencyArgs,
 }
@@ -153,6 +156,7 @@ impl VersionAt {
             time_us: self.time.0,
             consistency: self.consistency.to_message(),
         };
+        self.completeness.apply_to(output);
         let answer = client.version_at(request).await?;
         report_removed(answer.removed, Some(&self.stream), output)?;
         let events_removed = answer.removed.is_some();

@@ -6,11 +6,12 @@
 use bytes::Bytes;
 use uuid::Uuid;
 
-use super::StateReader;
+use super::{AllRead, LossWatch, Missing, StateReader};
 use crate::engine::append::event_ids;
 use crate::engine::command::Command;
 use crate::engine::condition::{self, Scan};
 use crate::engine::error::ReadError;
+use crate::engine::head::Head;
 use crate::engine::query::AppendCondition;
 use crate::limits::{CONDITION_STEP_WORK_MAX, CONDITION_TAIL_MAX, READ_BATCH_WORK_MAX};
 
@@ -19,8 +20,10 @@ use crate::limits::{CONDITION_STEP_WORK_MAX, CONDITION_TAIL_MAX, READ_BATCH_WORK
 pub enum ConditionScan {
     /// No event below this position matches. So few events follow that apply can check them quickly.
     Clear(u64),
-    /// The position of the first matching event.
+    /// The position of the first matching event, which is readable.
     Match(u64),
+    /// The position of the first matching event, which is removed.
+    Removed(u64),
     /// No event below this position matches. The scan must continue there.
     Paused(u64),
 }
@@ -46,7 +49,7 @@ impl StateReader {
     }
 
     /// Continues the scan for an append condition at a position. Does bounded work, which it subtracts from
-    /// `work_left`. May read files.
+    /// `work_left`. May read files. It does not find reclaimed events: see [`Self::find_reclaimed_match`].
     pub fn scan_condition(
         &self,
         condition: &AppendCondition,
@@ -60,6 +63,18 @@ impl StateReader {
         scan
     }
 
+    /// Searches the traces of reclaimed events for one that matches. Must follow the scan, during which events may be
+    /// reclaimed.
+    pub fn find_reclaimed_match(&self, condition: &AppendCondition) -> Result<Missing, ReadError> {
+        let Some(first) = condition.from().filter(|_| !condition.accept_incomplete) else {
+            return Ok(Missing::default());
+        };
+        let watch = LossWatch::new(0..=u64::MAX, u64::MAX);
+        let read = AllRead { first, select: Some(&condition.query), ..AllRead::default() };
+        self.with_watch(&watch).find_reclaimed(&read, true)?;
+        Ok(watch.take())
+    }
+
     fn scan_layers(
         &self,
         condition: &AppendCondition,
@@ -71,15 +86,19 @@ impl StateReader {
             (from < engine.active.start()).then(|| engine.view())
         };
         if let Some(view) = view {
-            let first_readable =
-                |stream_id: &str| Ok(self.head(stream_id)?.map_or(0, |head| head.first_version));
+            let counted = |stream_id: &str| {
+                let head = self.stored_head(stream_id)?.filter(|head| head.first_version > 0);
+                let Some(head) = head else { return Ok(0..0) };
+                Ok(self.life_start_of(stream_id, &head)?..head.first_version)
+            };
             for layer in view.layers.ascending() {
                 let end = layer.positions().end;
                 if end <= from {
                     continue;
                 }
-                match condition::scan_layer(layer, condition, from, step_left, &first_readable)? {
+                match condition::scan_layer(layer, condition, from, step_left, &counted)? {
                     Scan::Match(position) => return Ok(ConditionScan::Match(position)),
+                    Scan::Removed(position) => return Ok(ConditionScan::Removed(position)),
                     Scan::Paused(position) => return Ok(ConditionScan::Paused(position)),
                     Scan::NoMatch => from = end,
                 }
@@ -94,20 +113,17 @@ impl StateReader {
             // Scan in batches, because apply waits for this lock. The active overlay has the heads of all streams
             // that have events in it.
             let batch = READ_BATCH_WORK_MAX.min(*step_left);
-            let first_readable = |stream_id: &str| {
-                Ok(engine.active.head_here(stream_id).map_or(0, |head| head.first_version))
+            let counted = |stream_id: &str| {
+                let head = engine.active.head_here(stream_id).copied().unwrap_or(Head::unused());
+                Ok(condition::truncated_versions(&engine.active, stream_id, &head))
             };
             let mut batch_left = batch;
-            let scan = condition::scan_layer(
-                &engine.active,
-                condition,
-                from,
-                &mut batch_left,
-                &first_readable,
-            )?;
+            let scan =
+                condition::scan_layer(&engine.active, condition, from, &mut batch_left, &counted)?;
             *step_left -= (batch - batch_left).max(1);
             match scan {
                 Scan::Match(position) => return Ok(ConditionScan::Match(position)),
+                Scan::Removed(position) => return Ok(ConditionScan::Removed(position)),
                 Scan::Paused(position) => from = position,
                 Scan::NoMatch => return Ok(ConditionScan::Clear(engine.next_position())),
             }

@@ -12,6 +12,10 @@ fn query(items: &str) -> Query {
     Query { items: items.split('|').map(item).collect() }
 }
 
+fn condition_on(query: Query, after_position: Option<u64>) -> AppendCondition {
+    AppendCondition { query, after_position, accept_incomplete: false }
+}
+
 /// Positions 0 to 3: two records in two streams, with the types `placed` and `paid` and the tags `x` and `y`.
 /// Position 4: an event of a system stream.
 fn tagged() -> Tested {
@@ -30,7 +34,7 @@ fn tagged() -> Tested {
 
 fn append_if(tested: &mut Tested, query: Query, after_position: Option<u64>) -> Option<u64> {
     let appends = vec![part(Expectation::Any, "new", &[(99, "")])];
-    let condition = Some(AppendCondition { query, after_position });
+    let condition = Some(condition_on(query, after_position));
     match tested.command(Command::Append { appends, condition, checks: Vec::new() }) {
         Outcome::Refused(Refusal::AppendConditionFailed { position }) => Some(position),
         Outcome::Appended(_) => None,
@@ -61,7 +65,7 @@ fn condition_fails_at_first_matching_event() {
 }
 
 #[test]
-fn condition_ignores_removed_events() {
+fn removed_events_match_only_from_level_ten() {
     let mut tested = tagged();
     tested.truncate("a", 1);
     assert_eq!(append_if(&mut tested, query("placed/"), None), Some(2));
@@ -70,9 +74,43 @@ fn condition_ignores_removed_events() {
 }
 
 #[test]
+fn truncated_events_match_until_their_deletion() {
+    let mut tested = tagged();
+    tested.command(Command::RaiseLevel(FeatureLevel::EXACT_TRACES));
+    let refusal = |tested: &Tested, accept_incomplete| {
+        let condition =
+            AppendCondition { accept_incomplete, ..condition_on(query("paid/y"), None) };
+        super::super::condition::refusal(&tested.shared.read(), &condition).unwrap()
+    };
+    tested.truncate("a", 2);
+    assert_eq!(refusal(&tested, false), Some(Refusal::RemovedEventMatches { position: 1 }));
+    assert_eq!(refusal(&tested, true), None);
+    tested.delete("a");
+    tested.append_one("a", 100);
+    assert_eq!(refusal(&tested, false), None);
+    tested.command(Command::Seal);
+    assert_eq!(refusal(&tested, false), Some(Refusal::Outdated), "a member may have reclaimed it");
+    assert_eq!(refusal(&tested, true), None);
+}
+
+#[test]
+fn accepting_condition_needs_level_ten() {
+    for (accept_incomplete, level) in
+        [(false, FeatureLevel::FIRST), (true, FeatureLevel::EXACT_TRACES)]
+    {
+        let condition = AppendCondition { accept_incomplete, ..condition_on(query("t/"), None) };
+        let appends = vec![part(Expectation::Any, "new", &[(99, "")])];
+        let append = Command::Append { appends, condition: Some(condition), checks: Vec::new() };
+        let carrying = with_condition_from(&append.encode(), 7).unwrap();
+        assert_eq!(level_needed(&carrying), level);
+        assert_eq!(condition_of(&carrying).unwrap().accept_incomplete, accept_incomplete);
+    }
+}
+
+#[test]
 fn retries_and_expectations_precede_the_condition() {
     let mut tested = tagged();
-    let condition = || Some(AppendCondition { query: query("placed/"), after_position: Some(2) });
+    let condition = || Some(condition_on(query("placed/"), Some(2)));
     let append = |expectation| Command::Append {
         appends: vec![part(expectation, "new", &[(9, "9")])],
         condition: condition(),
@@ -95,7 +133,7 @@ fn retries_and_expectations_precede_the_condition() {
 /// Scans for a condition in steps, as the leader does before it proposes the append. Returns the result and the
 /// number of steps.
 fn looked_at(tested: &Tested, query: &Query) -> (ConditionScan, usize) {
-    let condition = AppendCondition { query: query.clone(), after_position: None };
+    let condition = condition_on(query.clone(), None);
     let (mut from, mut steps) = (0, 0);
     loop {
         let mut work_left = 7;
@@ -136,7 +174,7 @@ fn scan_in_steps_agrees_with_apply() {
         // The command that contains the position must be decided like the original command.
         let append = Command::Append {
             appends: vec![part(Expectation::Any, "new", &[(99, "")])],
-            condition: Some(AppendCondition { query: query(items), after_position: None }),
+            condition: Some(condition_on(query(items), None)),
             checks: Vec::new(),
         };
         let asked = append.encode();
@@ -144,12 +182,12 @@ fn scan_in_steps_agrees_with_apply() {
         let condition = condition_of(&carrying).unwrap();
         assert_eq!((condition.from(), condition.query), (Some(from), query(items)));
         let expected = match look {
-            ConditionScan::Match(position) => Some(position),
+            ConditionScan::Match(position) => Some(Refusal::AppendConditionFailed { position }),
             _ => None,
         };
         let engine = tested.shared.read();
         let condition = condition_of(&carrying).unwrap();
-        assert_eq!(super::super::condition::first_match(&engine, &condition).unwrap(), expected);
+        assert_eq!(super::super::condition::refusal(&engine, &condition).unwrap(), expected);
     }
 }
 
@@ -157,7 +195,7 @@ fn scan_in_steps_agrees_with_apply() {
 fn condition_from_position_zero_covers_all_events() {
     let append = Command::Append {
         appends: vec![part(Expectation::Any, "new", &[(99, "")])],
-        condition: Some(AppendCondition { query: query("t/"), after_position: Some(300) }),
+        condition: Some(condition_on(query("t/"), Some(300))),
         checks: Vec::new(),
     };
     let carrying = with_condition_from(&append.encode(), 0).unwrap();

@@ -220,8 +220,11 @@ fn stale_stamp_refuses_only_new_user_events() {
 #[test]
 fn condition_is_changed_under_the_stamp() {
     let item = QueryItem { types: vec!["happened".to_owned()], tags: Vec::new() };
-    let condition =
-        Some(AppendCondition { query: Query { items: vec![item] }, after_position: None });
+    let condition = Some(AppendCondition {
+        query: Query { items: vec![item] },
+        after_position: None,
+        accept_incomplete: false,
+    });
     let bare = Command::Append {
         appends: secret("s", 1, 1),
         condition: condition.clone(),

@@ -24,7 +24,7 @@ use super::super::names;
 use super::super::records::{Amount, RecordsReader, RecordsSummary, RecordsWriter};
 use super::super::run::{RunReader, RunWriter};
 use super::super::sealed::cover;
-use super::super::traces::Traces;
+use super::super::traces::{TraceDetail, Traces};
 use super::merge::{replace, write_merged};
 use super::output::Output;
 use super::present::{self, PresentEvents};
@@ -99,16 +99,16 @@ impl Store {
         share: Share,
         removed_part: &RemovedPartOf<'_>,
     ) -> Result<Reclaimed, StoreError> {
-        self.rewrite_records(name, share, removed_part, false)
+        self.rewrite_records(name, share, removed_part, None)
     }
 
-    /// Like [`Self::reclaim_records`]. With `is_traced`, the events leave traces, which need feature level 8.
+    /// Like [`Self::reclaim_records`]. With a `detail`, the events leave traces.
     pub(crate) fn rewrite_records(
         &self,
         name: &str,
         share: Share,
         removed_part: &RemovedPartOf<'_>,
-        is_traced: bool,
+        detail: Option<TraceDetail>,
     ) -> Result<Reclaimed, StoreError> {
         let shared = &*self.shared;
         let _one_at_a_time = shared.rewriting.write();
@@ -132,14 +132,15 @@ impl Store {
         }
         let mut output = Output::new(shared);
         let first_traces =
-            is_traced.then(|| Traces { runs: Vec::new(), untraced: self.sealed().untraced() });
+            detail.map(|_| Traces { runs: Vec::new(), untraced: self.sealed().untraced() });
         let new = if removed.events == events {
             None
         } else {
             Some(self.write_rest(&mut output, meta, &reader, removed_part)?)
         };
         let needs_space = new.is_none() || share == Share::Any;
-        let runs = match is_traced.then(|| self.write_traces(&mut output, &reader, removed_part)) {
+        let written = detail.map(|it| self.write_traces(&mut output, &reader, removed_part, it));
+        let runs = match written {
             // The traces must not keep a disk full.
             Some(Err(StoreError::Write(WriteError::Io { source, .. })))
                 if needs_space && is_full(&source) =>

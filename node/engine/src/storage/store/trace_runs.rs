@@ -6,7 +6,7 @@ use super::super::checkpoint::FileMeta;
 use super::super::keys::{Posting, postings_of};
 use super::super::names;
 use super::super::records::RecordsReader;
-use super::super::traces::{self, RemovalKind, Trace};
+use super::super::traces::{self, RemovalKind, Trace, TraceDetail};
 use super::key_runs::first_to_merge;
 use super::merge::{replace, write_merged};
 use super::output::Output;
@@ -54,6 +54,7 @@ impl Store {
         output: &mut Output<'_>,
         reader: &RecordsReader,
         removed_part: &RemovedPartOf<'_>,
+        detail: TraceDetail,
     ) -> Result<Vec<FileMeta>, StoreError> {
         let (mut runs, mut entries) = (Vec::new(), TraceEntries::default());
         let mut written = Output::new(&self.shared);
@@ -61,7 +62,7 @@ impl Store {
         while let Some(stored) = records.next() {
             self.shared.check_running()?;
             let stored = stored?;
-            entries.add_record(&stored, removed_part(&stored)?);
+            entries.add_record(&stored, removed_part(&stored)?, detail);
             let kept_max = if records.peek().is_some() { TRACES_IN_MEMORY_MAX } else { 0 };
             if entries.traces.len() > kept_max {
                 let TraceEntries { traces, lives: mut all } = std::mem::take(&mut entries);
@@ -76,7 +77,7 @@ impl Store {
 }
 
 impl TraceEntries {
-    fn add_record(&mut self, stored: &StoredRecord, part: RemovedPart) {
+    fn add_record(&mut self, stored: &StoredRecord, part: RemovedPart, detail: TraceDetail) {
         let removed = part.first_version.saturating_sub(stored.first_version);
         if stored.record.is_snapshot() || removed <= u64::from(stored.removed) {
             return;
@@ -102,6 +103,9 @@ impl TraceEntries {
             };
             self.add(&traces::all_key(kind), trace);
             self.add(&stream_key, trace);
+            // No decision depends on deleted events, and their keys are shared by all streams.
+            let tag_set = (detail == TraceDetail::TagSets && !is_deleted)
+                .then(|| traces::tag_set_hash(event.tags.iter()));
             for (posting, text) in postings_of(&event) {
                 // No read combines an id with a type or a time, and most ids have a single event.
                 let is_id = matches!(posting, Posting::Causation | Posting::Correlation);
@@ -109,6 +113,9 @@ impl TraceEntries {
                 key.extend(life);
                 if !is_id {
                     key.extend(traces::type_hash(event.event_type));
+                }
+                if posting == Posting::Tag {
+                    key.extend(tag_set.iter().flatten());
                 }
                 let epochs_us = trace.epochs_us.filter(|_| !is_id && !is_deleted);
                 self.add(&key, Trace { epochs_us, ..trace });

@@ -137,8 +137,8 @@ impl Asked<'_> {
     /// Whether the traces may be unable to decide.
     fn may_doubt(&self) -> bool {
         let is_combined = |Items(items): &Items| {
-            items.iter().any(|(_, tags)| tags.len() > 1)
-                || (self.with_deleted && (self.since_us > 0 || !self.prefix.is_empty()))
+            let has_several_tags = items.iter().any(|(_, tags)| tags.len() > 1);
+            self.with_deleted && (has_several_tags || self.since_us > 0 || !self.prefix.is_empty())
         };
         (self.first > 0 && self.last < u64::MAX) || self.items.is_some_and(is_combined)
     }

@@ -4,6 +4,7 @@
 //! Events may be in memory or in files that were merged, rewritten and opened again.
 
 mod compaction;
+mod conditions;
 mod files;
 mod increments;
 mod losses;

@@ -85,6 +85,7 @@ impl Run<'_> {
             let (mut partial, gap, are_complete) = checked.await?;
             if are_complete? {
                 let gap = gap?;
+                selection.check_gap(gap)?;
                 (partial.covered.removed, partial.covered.doubt) = (gap.removed, gap.doubt);
                 partial.covered.filter_failures = all_events.take_filter_failures();
                 // Without removals, an error cannot be their consequence.

@@ -26,6 +26,7 @@ pub(super) struct Selection {
     pub direction: Direction,
     /// Only for a left fold of one stream without a lower bound.
     pub from_snapshot: Option<FromSnapshot>,
+    pub accept_incomplete: bool,
 }
 
 /// The streams of the events, with the bounds and filters for them.
@@ -80,7 +81,16 @@ impl Selection {
                 include_system: all.include_system,
             },
         };
-        Ok(Self { source, times, direction, from_snapshot })
+        let accept_incomplete = events.accept_incomplete;
+        Ok(Self { source, times, direction, from_snapshot, accept_incomplete })
+    }
+
+    /// Refuses an aggregation that lacks removed events or may lack some, unless the request accepts that.
+    pub fn check_gap(&self, gap: Gap) -> Result<(), Status> {
+        if gap.is_empty() || self.accept_incomplete {
+            return Ok(());
+        }
+        Err(wire::aggregate_incomplete(gap.removed))
     }
 
     /// Finds the first and the last selected event.
@@ -115,6 +125,7 @@ impl Selection {
                 });
                 let first = part.begin(reader, start).map_err(wire::read_failed)?;
                 let removed = part.removed(reader, start, u64::MAX).map_err(wire::read_failed)?;
+                self.check_gap(Gap { removed, doubt: false })?;
                 Ok(Events { range: Range::Stream(part), first, next_position, removed, base })
             }
             Selected::Store { positions, filter, include_system } => {

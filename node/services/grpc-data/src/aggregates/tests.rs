@@ -34,6 +34,7 @@ fn open(tested: &Tested, source: Selected) -> Events {
         times: Times::default(),
         direction: Direction::Forward,
         from_snapshot: None,
+        accept_incomplete: false,
     };
     selection.open(&tested.reader, None).unwrap()
 }

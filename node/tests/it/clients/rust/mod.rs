@@ -82,7 +82,7 @@ async fn start_store() -> (Store, Client) {
         keepalive_interval: PATIENCE,
         ..Options::new([store.nodes[0].endpoint()])
     };
-    (store, Client::new(options).unwrap())
+    (store, Client::new(options).unwrap().accept_incomplete())
 }
 
 async fn check(client: &Client, prefix: &str, case: &Case) {

@@ -61,10 +61,14 @@ class StreamAppend:
 
 @dataclass(frozen=True)
 class Condition:
-    """Refuses an append if an event from `from_position` on matches. Use the `next_position` of a read."""
+    """Refuses an append if an event from `from_position` on matches. Use the `next_position` of a read.
+
+    Truncated and scavenged events match too, unless `accept_incomplete` is set.
+    """
 
     query: Query
     from_position: int = 0
+    accept_incomplete: bool = False
 
 
 @dataclass(frozen=True)
@@ -86,6 +90,7 @@ async def append_events(caller: Caller, appends: Iterable[StreamAppend], conditi
     if condition is not None:
         request.condition.query.CopyFrom(encode_query(condition.query))
         request.condition.from_position = check_number("from_position", condition.from_position)
+        request.condition.accept_incomplete = condition.accept_incomplete
     for part in appends:
         expectation = None if condition and part.expect is None else encode_expectation(part.expect)
         events = [encode_event(event, caller.encoder) for event in part.events]

@@ -146,6 +146,8 @@ class Decider[S]:
             start.check(reading.revisions)
         if reading.doubt and self.refuse_doubt:
             raise IncompleteError(RemovedEvents())
+        if reading.doubt:
+            check(IncompleteError(RemovedEvents()))
         revisions = reading.revisions.select(types, start.revisions if start else {})
         return Folded(
             state, reading.bounds.stop - 1, reading.revisions, revisions, types.total(), is_whole, reading.doubt

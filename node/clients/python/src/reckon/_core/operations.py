@@ -206,7 +206,8 @@ class Operations(SubscriptionOperations):
     ) -> Decision[S]:
         """Like `decide`, over the events that match a query. Appends to `stream` if no further event matches.
 
-        With `refuse_doubt`, it also fails if the store cannot tell whether a removed event matched.
+        It also fails if the store cannot tell whether a removed event matched: with `refuse_doubt`, even if removed
+        events are allowed.
         """
         stream = check_text("stream", stream)
         allowed = allow_removed or allow_incomplete, allow_erased or allow_incomplete

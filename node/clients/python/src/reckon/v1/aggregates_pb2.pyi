@@ -11,20 +11,22 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class EventSelection(_message.Message):
-    __slots__ = ("stream", "all", "since_us", "until_us", "consistency", "upcast")
+    __slots__ = ("stream", "all", "since_us", "until_us", "consistency", "upcast", "accept_incomplete")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     ALL_FIELD_NUMBER: _ClassVar[int]
     SINCE_US_FIELD_NUMBER: _ClassVar[int]
     UNTIL_US_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     UPCAST_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     stream: StreamSelection
     all: StoreSelection
     since_us: int
     until_us: int
     consistency: _streams_pb2.Consistency
     upcast: bool
-    def __init__(self, stream: _Optional[_Union[StreamSelection, _Mapping]] = ..., all: _Optional[_Union[StoreSelection, _Mapping]] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ..., upcast: _Optional[bool] = ...) -> None: ...
+    accept_incomplete: bool
+    def __init__(self, stream: _Optional[_Union[StreamSelection, _Mapping]] = ..., all: _Optional[_Union[StoreSelection, _Mapping]] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ..., upcast: _Optional[bool] = ..., accept_incomplete: _Optional[bool] = ...) -> None: ...
 
 class StreamSelection(_message.Message):
     __slots__ = ("stream_id", "from_version", "to_version")

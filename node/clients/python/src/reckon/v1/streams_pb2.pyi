@@ -60,14 +60,16 @@ class AppendRequest(_message.Message):
     def __init__(self, appends: _Optional[_Iterable[_Union[StreamAppend, _Mapping]]] = ..., condition: _Optional[_Union[AppendCondition, _Mapping]] = ...) -> None: ...
 
 class AppendCondition(_message.Message):
-    __slots__ = ("query", "from_position", "after_position")
+    __slots__ = ("query", "from_position", "after_position", "accept_incomplete")
     QUERY_FIELD_NUMBER: _ClassVar[int]
     FROM_POSITION_FIELD_NUMBER: _ClassVar[int]
     AFTER_POSITION_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     query: _filter_pb2.Query
     from_position: int
     after_position: int
-    def __init__(self, query: _Optional[_Union[_filter_pb2.Query, _Mapping]] = ..., from_position: _Optional[int] = ..., after_position: _Optional[int] = ...) -> None: ...
+    accept_incomplete: bool
+    def __init__(self, query: _Optional[_Union[_filter_pb2.Query, _Mapping]] = ..., from_position: _Optional[int] = ..., after_position: _Optional[int] = ..., accept_incomplete: _Optional[bool] = ...) -> None: ...
 
 class AppendBatchRequest(_message.Message):
     __slots__ = ("append", "timeout_ms", "traceparent", "attempt")

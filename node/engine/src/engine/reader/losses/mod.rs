@@ -113,7 +113,7 @@ impl StateReader {
         self.stored_head(stream_id)?.map_or(Ok(0), |head| self.life_start_of(stream_id, &head))
     }
 
-    fn life_start_of(&self, stream_id: &str, head: &Head) -> Result<u64, ReadError> {
+    pub(super) fn life_start_of(&self, stream_id: &str, head: &Head) -> Result<u64, ReadError> {
         if head.status != StreamStatus::Live {
             return Ok(head.first_version);
         }

@@ -27,6 +27,7 @@ struct TraceSearch<'a> {
     kind: RemovalKind,
     since: u64,
     work: usize,
+    work_max: usize,
 }
 
 impl StateReader {
@@ -52,6 +53,10 @@ impl StateReader {
         let prefix = only_stream.or(read.select.map(Select::stream_prefix)).unwrap_or_default();
         let searched = watch.state.lock().searched.clone();
         let is_new = |run: &&Arc<_>| searched.iter().all(|it| it.as_ptr() != Arc::as_ptr(run));
+        // A decision must not fail because a search is long. It passes only traces with the keys of its query.
+        let is_query = !matches!(wanted, Wanted::Every)
+            && read.selects_by_keys(None, &|_| Some(true)) == Some(true);
+        let work_max = if is_query { usize::MAX } else { TRACE_SEARCH_WORK_MAX };
         // Only sealed removals are reclaimed.
         for kind in RemovalKind::ALL.into_iter().filter(|kind| watch.since(*kind) < end) {
             let since = watch.since(kind);
@@ -65,6 +70,7 @@ impl StateReader {
                     kind,
                     since,
                     work: 0,
+                    work_max,
                 };
                 let is_complete = match search.search(wanted, prefix) {
                     // The events of the read are intact.
@@ -189,8 +195,8 @@ impl TraceSearch<'_> {
         let Some(((_, rarest), rest)) = prefixes.split_first() else { return Ok(()) };
         visit_traces(self.run, rarest, |key, trace| {
             let suffix = &key[rarest.len()..];
-            let (life, type_hash) = suffix.split_first_chunk().ok_or_else(|| invalid(self.run))?;
-            let has_type = |name: &str| traces::type_hash(name) == type_hash;
+            let (life, hashes) = suffix.split_first_chunk().ok_or_else(|| invalid(self.run))?;
+            let has_type = |name: &str| hashes.starts_with(&traces::type_hash(name));
             if !self.overlaps(trace) || !(types.is_empty() || types.iter().any(|it| has_type(it))) {
                 return Ok(self.pass());
             }
@@ -269,7 +275,7 @@ impl TraceSearch<'_> {
     /// Counts a trace, and returns whether the search may continue.
     const fn pass(&mut self) -> bool {
         self.work += 1;
-        self.work < TRACE_SEARCH_WORK_MAX
+        self.work < self.work_max
     }
 
     fn get(&self, key: &[u8]) -> Result<Option<Trace>, ReadError> {
