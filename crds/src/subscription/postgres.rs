@@ -12,6 +12,10 @@ use crate::{PodMetadata, Resources, Scheduling, TrustedCertificates};
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "cel", x_kube(cel))]
+#[x_kube(
+    validation = Rule::new("!has(self.acceptUnconverted) || !self.acceptUnconverted || (has(self.upcast) && self.upcast)")
+        .message("postgres.acceptUnconverted needs postgres.upcast")
+)]
 pub struct Postgres {
     /// The Secret with the URL of the database, such as the key `uri` of the Secret `<cluster>-app` of CloudNativePG.
     /// When it changes, the operator restarts the pods.
@@ -47,6 +51,10 @@ pub struct Postgres {
     /// If true, events are converted to the current schema version of their type.
     #[serde(default)]
     pub upcast: bool,
+
+    /// If true, an event whose upcast fails is inserted in its older version. Otherwise the sink stops before it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accept_unconverted: Option<bool>,
 
     /// The number of pods. One of them writes at a time. With 0, the table gets neither events nor erasures.
     #[serde(default = "replicas_default")]

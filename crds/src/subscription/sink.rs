@@ -20,7 +20,9 @@ use crate::{PodMetadata, Resources, Scheduling, TrustedCertificates, duration, s
     validation = Rule::new("!has(self.url) || self.url.matches('^https?://[^/?#\\\\s]+[^\\\\s]*$')")
         .message("sink.url must be an absolute http:// or https:// URL"),
     validation = Rule::new("!has(self.headers) || !has(self.headersFrom) || self.headersFrom.all(from, !(from.name in self.headers))")
-        .message("sink.headersFrom must not name a header that is in sink.headers")
+        .message("sink.headersFrom must not name a header that is in sink.headers"),
+    validation = Rule::new("!has(self.acceptUnconverted) || !self.acceptUnconverted || (has(self.upcast) && self.upcast)")
+        .message("sink.acceptUnconverted needs sink.upcast")
 )]
 pub struct Sink {
     /// The URL of the endpoint, `http://…` or `https://…`.
@@ -41,6 +43,10 @@ pub struct Sink {
     /// level 5.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub upcast: Option<bool>,
+
+    /// If true, an event whose upcast fails is sent in its older version. Otherwise it is parked. Needs version 0.3.0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accept_unconverted: Option<bool>,
 
     /// The most events in one request. Above 1, requests always have the CloudEvents JSON batch format.
     #[serde(default = "batch_max_default")]

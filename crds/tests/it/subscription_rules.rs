@@ -230,6 +230,13 @@ fn header_must_not_be_set_twice() {
 }
 
 #[test]
+fn accept_unconverted_needs_upcast() {
+    let sink = |upcast: bool| json!({ "sink": { "url": "http://a", "upcast": upcast, "acceptUnconverted": true } });
+    check(sink(true), None);
+    check(sink(false), Some("sink.acceptUnconverted needs sink.upcast"));
+}
+
+#[test]
 fn description_length_is_limited() {
     check(json!({ "description": "ä".repeat(512) }), None);
     check(

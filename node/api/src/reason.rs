@@ -74,6 +74,12 @@ reasons! {
     /// An event cannot be aggregated: its data is not a JSON object, or the value of its `field` cannot be added exactly;
     /// `event_id`, `stream` and `version` name the event.
     NotAggregatable = "NOT_AGGREGATABLE", FailedPrecondition;
+    /// The step from `from_version` fails for an event, or is missing; `event_id`, `stream`, `version` and `position` name
+    /// the event. Register a higher version with a corrected step, or set `accept_unconverted`.
+    UpcastFailed = "UPCAST_FAILED", FailedPrecondition;
+    /// A fold or sum selects schema versions of `event_type` that differ in a value that it uses; set `upcast`, or
+    /// `accept_unconverted`.
+    MixedSchemaVersions = "MIXED_SCHEMA_VERSIONS", FailedPrecondition;
     /// Selected events were deleted or truncated during each attempt to aggregate them; retry, or select events that
     /// remain.
     EventsRemoved = "EVENTS_REMOVED", Aborted;

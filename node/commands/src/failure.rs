@@ -357,7 +357,7 @@ pub fn hint_for(error: &Error) -> Option<String> {
                     None => "read the conflicting events and decide again".to_owned(),
                 });
             }
-            Reason::NotAggregatable => {
+            Reason::NotAggregatable | Reason::UpcastFailed => {
                 let event_id = error.value("event_id")?;
                 return Some(format!("`reckon event {event_id}` shows the event"));
             }
@@ -391,6 +391,7 @@ const fn hint_for_reason(reason: Reason) -> Option<&'static str> {
         Reason::SchemaExists | Reason::SchemaViolation => {
             "`reckon schema get` shows the definition of a version"
         }
+        Reason::MixedSchemaVersions => "add `--upcast`",
         Reason::SnapshotNotFound => "`reckon snapshot list` shows the snapshots of a stream",
         Reason::SnapshotRequired => "save a newer snapshot first, or set `--force`",
         Reason::EventNotFound => {

@@ -65,9 +65,12 @@ pub struct PostgresOptions {
     /// Continue if selected events were removed before the sink got them.
     #[arg(long)]
     pub accept_incomplete: bool,
-    /// Convert events to the current schema version of their type.
+    /// Convert events to the current schema version of their type. If that fails, the sink stops before the event.
     #[arg(long)]
     pub upcast: bool,
+    /// Insert an event whose upcast fails, in its older version and with the column `upcast_error`.
+    #[arg(long, requires = "upcast")]
+    pub accept_unconverted: bool,
     /// End when the table has all changes and no rebuild runs. Fail at the first problem, or when interrupted.
     #[arg(long)]
     pub until_caught_up: bool,

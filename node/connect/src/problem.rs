@@ -34,6 +34,7 @@ pub enum Cause {
     HistoryChanged,
     SelectorChanged,
     EventsMissing,
+    UpcastFailed,
     StoreUnavailable,
     StoreRefused,
     Interrupted,
@@ -79,6 +80,7 @@ impl From<client::Error> for Problem {
             Some(Reason::HistoryChanged) => Cause::HistoryChanged,
             Some(Reason::SelectorChanged) => Cause::SelectorChanged,
             Some(Reason::EventsMissing) => Cause::EventsMissing,
+            Some(Reason::UpcastFailed) => Cause::UpcastFailed,
             Some(Reason::InsufficientPermissions) => Cause::MissingRight,
             // The level rises at the end of an upgrade.
             Some(Reason::FeatureLevel) => Cause::StoreUnavailable,

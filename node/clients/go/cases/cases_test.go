@@ -94,7 +94,7 @@ func checkCases(t *testing.T, store *reckon.Client, prefix string) {
 
 	for index, c := range shared.Cases {
 		t.Run(c.Name, func(t *testing.T) {
-			r := run{T: t, store: store, name: fmt.Sprint(prefix, index), checkpoint: new(""), keyIDs: map[string]bool{}}
+			r := run{T: t, store: store, name: fmt.Sprint(prefix, index), accepts: new(false), checkpoint: new(""), keyIDs: map[string]bool{}}
 			r.times = map[string]time.Time{"past": time.Date(1960, 1, 1, 0, 0, 0, 0, time.UTC), "future": time.Unix(1<<60, 0)}
 			for _, step := range c.Steps {
 				given, expected, _ := strings.Cut(step, ">")

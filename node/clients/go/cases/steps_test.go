@@ -30,6 +30,7 @@ type run struct {
 
 	upcasts    bool
 	isStrict   bool
+	accepts    *bool
 	checkpoint *string
 	keyIDs     map[string]bool
 	times      map[string]time.Time
@@ -61,7 +62,7 @@ func (r run) apply(verb string, words []string) (any, error) {
 		event, err := r.roundTrip(ctx, reckon.NewEvent{})
 		return strings.Contains(event.GetTraceparent(), span.SpanContext().TraceID().String()), err
 	case "read":
-		return listVersions(store.Read(ctx, name, &reckon.ReadOptions{Upcast: true}))
+		return listVersions(store.Read(ctx, name, &reckon.ReadOptions{Upcast: true, AcceptUnconverted: *r.accepts}))
 	case "tick":
 		for index := range number(0) {
 			time.Sleep(2 * time.Millisecond)
@@ -89,7 +90,7 @@ func (r run) apply(verb string, words []string) (any, error) {
 		}
 		return event.OccurredAt().UnixMicro(), nil
 	case "follow":
-		return listVersions(store.Follow(ctx, &reckon.FollowOptions{Stream: name, Upcast: true, UntilCaughtUp: true}))
+		return listVersions(store.Follow(ctx, &reckon.FollowOptions{Stream: name, Upcast: true, AcceptUnconverted: *r.accepts, UntilCaughtUp: true}))
 	case "first":
 		event, err := takeFirst(store.Follow(ctx, &reckon.FollowOptions{Stream: name}))
 		return event.GetVersion(), err
@@ -117,6 +118,9 @@ func (r run) apply(verb string, words []string) (any, error) {
 		type erase func(context.Context, string) (*reckonv1.EraseResponse, error)
 		answer, err := find(map[string]erase{"stream": store.EraseStream, "key": store.EraseKey}, word)(ctx, name)
 		return answer.GetChanged(), err
+	case "accept":
+		*r.accepts = true
+		return "", nil
 	case "break-upcast":
 		const schema = `{"eventType": %q, "version": 2, "definition": {"upcasts": [{"fromVersion": 1, "transform": %q}]}}`
 		request := parse(&reckonv1.RegisterSchemaRequest{}, schema, name, `{"data": event.data.missing}`)
@@ -223,7 +227,7 @@ func nameLack(lack *reckon.IncompleteError) string {
 }
 
 func (r run) listChanges(acceptIncomplete bool) (text string, _ error) {
-	options := &reckon.ChangesOptions{Checkpoint: *r.checkpoint, Upcast: true, AcceptIncomplete: acceptIncomplete}
+	options := &reckon.ChangesOptions{Checkpoint: *r.checkpoint, Upcast: true, AcceptUnconverted: *r.accepts, AcceptIncomplete: acceptIncomplete}
 	for batch, err := range r.store.Changes(r.Context(), r.name, options) {
 		if err != nil {
 			return "", err
@@ -279,7 +283,7 @@ func (r run) consume(handler string, extendFor time.Duration, inBatches bool) (h
 		handled += " " + strings.Join(versions, "+")
 		return nil
 	}
-	options := &reckon.ConsumeOptions{Upcast: true, UntilCaughtUp: true, ExtendFor: extendFor}
+	options := &reckon.ConsumeOptions{Upcast: true, AcceptUnconverted: *r.accepts, UntilCaughtUp: true, ExtendFor: extendFor}
 	if inBatches {
 		err = r.store.ConsumeBatches(r.Context(), r.name, handle, options)
 	} else {
@@ -295,7 +299,7 @@ func decide[Value any](r run, value string, every uint) (any, error) {
 		Evolve: func([]Value, reckon.Event) ([]Value, error) { folded++; return state, nil },
 		Decide: func([]Value) ([]reckon.NewEvent, error) { return nil, nil },
 
-		SnapshotSchemaVersion: 1, SnapshotEvery: every, AllowRemoved: !r.isStrict, Upcast: r.upcasts,
+		SnapshotSchemaVersion: 1, SnapshotEvery: every, AllowRemoved: !r.isStrict, Upcast: r.upcasts, AcceptUnconverted: *r.accepts,
 	})
 	if errors.As(err, new(*reckon.IncompleteError)) {
 		return "incomplete", nil

@@ -21,6 +21,8 @@ type ChangesOptions struct {
 	Name string
 	// Upcast converts each event to the current schema version of its type.
 	Upcast bool
+	// AcceptUnconverted returns an event whose upcast fails, instead of [ErrUpcastFailed].
+	AcceptUnconverted bool
 	// AcceptIncomplete continues if selected events are already removed, with a call of OnIncomplete or else a warning.
 	AcceptIncomplete bool
 	OnIncomplete     func()
@@ -103,7 +105,7 @@ type changeReader struct {
 func (r *changeReader) start(ctx context.Context) (func() (*reckonv1.ChangeBatch, error), error) {
 	call, err := r.client.changes.Follow(ctx, &reckonv1.FollowChangesRequest{
 		Subscription: referTo(r.subscription), Checkpoint: r.Checkpoint, Upcast: r.Upcast, AcceptIncomplete: r.AcceptIncomplete,
-		KeepRemoved: r.KeepRemoved,
+		KeepRemoved: r.KeepRemoved, AcceptUnconverted: r.AcceptUnconverted,
 	})
 	if err != nil {
 		return nil, err

@@ -38,6 +38,8 @@ type ConsumeOptions struct {
 	Concurrency uint
 	// Upcast converts each event to the current schema version of its type.
 	Upcast bool
+	// AcceptUnconverted delivers an event whose upcast fails. Otherwise the store parks it.
+	AcceptUnconverted bool
 	// UntilCaughtUp ends the consumer when all stored events are acknowledged, parked, or at other consumers.
 	UntilCaughtUp bool
 	// ExtendFor is how long a handler may run beyond the ack timeout. Then its context is cancelled, and its event is
@@ -136,6 +138,7 @@ func (s *consumer) start(ctx context.Context) (_ func() (*reckonv1.ConsumeRespon
 	name := referTo(s.subscription)
 	first := &reckonv1.OpenConsumer{
 		Subscription: name, Consumer: s.Name, Pull: true, Upcast: s.Upcast, KeyWindow: s.keyWindow, ExtendsTimeouts: true,
+		AcceptUnconverted: s.AcceptUnconverted,
 	}
 	if err := s.stream.Send(&reckonv1.ConsumeRequest{Message: &reckonv1.ConsumeRequest_Open{Open: first}}); err != io.EOF {
 		return s.stream.Recv, err

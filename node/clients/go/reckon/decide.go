@@ -28,6 +28,8 @@ type Decider[State any] struct {
 	SnapshotSchemaVersion uint32
 	// Upcast converts each event to the current schema version of its type. A failed upcast is an error.
 	Upcast bool
+	// AcceptUnconverted also folds events that do not reach the current version, and saves no snapshot of them.
+	AcceptUnconverted bool
 	// AllowIncomplete sets both AllowRemoved and AllowErased.
 	AllowIncomplete bool
 	// AllowRemoved decides although events are removed.
@@ -100,6 +102,7 @@ func DecideByQuery[State any](
 		*decision = decider.begin()
 		condition := Condition{Query: query}
 		options := &ReadOptions{Upcast: decider.Upcast, OnOpen: func(next uint64) { condition.FromPosition = next }}
+		options.AcceptUnconverted = decider.AcceptUnconverted
 		options.OnDoubt = func() { decision.Doubt = true }
 		_, err := decider.fold(decision, 0, c.ReadAll(ctx, Filter{Query: query}, options))
 		if err != nil || !decision.Doubt {
@@ -177,13 +180,13 @@ func (d Decider[State]) fold(
 		case event.Version < included:
 		case event.Erased && !d.AllowErased && !d.AllowIncomplete:
 			return false, refuseIncomplete(&IncompleteError{Erased: event.Event}, "AllowErased")
-		case event.UpcastError != "":
+		case event.UpcastError != "" && !d.AcceptUnconverted:
 			return false, fmt.Errorf("cannot upcast version %d of %q: %s", event.Version, event.StreamId, event.UpcastError)
 		default:
 			if decision.State, err = d.Evolve(decision.State, event); err != nil {
 				return false, err
 			}
-			decision.Last, isWhole = &event, isWhole && !event.Erased
+			decision.Last, isWhole = &event, isWhole && !event.Erased && event.UpcastError == ""
 		}
 	}
 	return isWhole, nil

@@ -31,6 +31,7 @@ const (
 	ErrSubscriptionNotFound    Reason = "SUBSCRIPTION_NOT_FOUND"
 	ErrSubscriptionExists      Reason = "SUBSCRIPTION_EXISTS"
 	ErrSchemaViolation         Reason = "SCHEMA_VIOLATION"
+	ErrUpcastFailed            Reason = "UPCAST_FAILED"
 	ErrInvalidField            Reason = "INVALID_FIELD"
 	ErrLimitExceeded           Reason = "LIMIT_EXCEEDED"
 	ErrInsufficientPermissions Reason = "INSUFFICIENT_PERMISSIONS"

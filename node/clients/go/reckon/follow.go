@@ -18,6 +18,8 @@ type FollowOptions struct {
 	From   Start
 	// Upcast converts each event to the current schema version of its type.
 	Upcast bool
+	// AcceptUnconverted returns an event whose upcast fails, instead of [ErrUpcastFailed].
+	AcceptUnconverted bool
 	// UntilCaughtUp ends the loop when all stored events are delivered.
 	UntilCaughtUp bool
 	// OnCaughtUp is called whenever the store reports that all events below nextPosition, its end, are delivered.
@@ -75,7 +77,9 @@ func identify(event *reckonv1.Event) eventIdentity {
 }
 
 func (f *following) start(ctx context.Context) (func() (*reckonv1.FollowResponse, error), error) {
-	request := &reckonv1.FollowRequest{Filter: f.Filter.message(), StartFrom: f.From.message, Upcast: f.Upcast}
+	request := &reckonv1.FollowRequest{
+		Filter: f.Filter.message(), StartFrom: f.From.message, Upcast: f.Upcast, AcceptUnconverted: f.AcceptUnconverted,
+	}
 	if f.Stream != "" {
 		request.Selector = SelectStream(f.Stream)
 	}

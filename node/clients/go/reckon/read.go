@@ -19,6 +19,8 @@ type ReadOptions struct {
 	Limit uint64
 	// Upcast converts each event to the current schema version of its type.
 	Upcast bool
+	// AcceptUnconverted returns an event whose upcast fails, instead of [ErrUpcastFailed].
+	AcceptUnconverted bool
 	// OnOpen is called before the first event. The read reflects all writes below nextPosition.
 	OnOpen func(nextPosition uint64)
 	// OnDoubt is called if the store cannot tell whether a removed event was selected. This is not an error.
@@ -162,7 +164,8 @@ func (r *reading) start(ctx context.Context, c *Client) (func() (readMessage, er
 	if r.stream == nil {
 		call, err := c.streams.ReadAll(ctx, &reckonv1.ReadAllRequest{
 			Filter: r.filter, Direction: r.direction(), StartFrom: r.From.message, Limit: r.limit(), Upcast: r.Upcast,
-			Consistency: r.Consistency.message, SinceUs: encodeTimeBound(r.Since), UntilUs: encodeTimeBound(r.Until),
+			AcceptUnconverted: r.AcceptUnconverted,
+			Consistency:       r.Consistency.message, SinceUs: encodeTimeBound(r.Since), UntilUs: encodeTimeBound(r.Until),
 		})
 		return func() (readMessage, error) {
 			message, err := call.Recv()
@@ -183,7 +186,8 @@ func (r *reading) start(ctx context.Context, c *Client) (func() (readMessage, er
 func (r *reading) streamRequest() *reckonv1.ReadRequest {
 	return &reckonv1.ReadRequest{
 		StreamId: *r.stream, Direction: r.direction(), StartFrom: r.From.message, Limit: r.limit(), Upcast: r.Upcast,
-		Consistency: r.Consistency.message, RevisionsOf: r.revisionsOf,
+		AcceptUnconverted: r.AcceptUnconverted,
+		Consistency:       r.Consistency.message, RevisionsOf: r.revisionsOf,
 		SinceUs: encodeTimeBound(r.Since), UntilUs: encodeTimeBound(r.Until),
 	}
 }

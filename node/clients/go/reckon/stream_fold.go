@@ -158,7 +158,7 @@ func (f *streamFold[State]) verify(ctx context.Context, snapshot Snapshot) error
 
 // foldWhole refuses missing events, whatever the decision allows.
 func (f *streamFold[State]) foldWhole(ctx context.Context) error {
-	return f.foldFrom(ctx, Decider[State]{Initial: f.Initial, Evolve: f.Evolve}, foldStart{})
+	return f.foldFrom(ctx, Decider[State]{Initial: f.Initial, Evolve: f.Evolve, AcceptUnconverted: f.AcceptUnconverted}, foldStart{})
 }
 
 func (f *streamFold[State]) foldFrom(ctx context.Context, decider Decider[State], start foldStart) (err error) {
@@ -170,7 +170,7 @@ func (f *streamFold[State]) foldFrom(ctx context.Context, decider Decider[State]
 	f.revisions = revisions{}
 	f.read = readRevisions{upcast: f.Upcast, reported: revisions{}}
 	// The read begins with the last event of the snapshot, so that it reports a deletion since the loading.
-	options := ReadOptions{From: At(max(start.included, 1) - 1), Upcast: f.Upcast}
+	options := ReadOptions{From: At(max(start.included, 1) - 1), Upcast: f.Upcast, AcceptUnconverted: f.AcceptUnconverted}
 	r := reading{stream: &f.stream, ReadOptions: options, revisions: &f.read}
 	if f.Upcast {
 		r.revisionsOf = slices.Sorted(maps.Keys(start.revisions))

@@ -25,16 +25,18 @@ type FollowChangesRequest struct {
 	Subscription *SubscriptionRef       `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	// That of the last processed batch. Empty: begin at `start_from` of the subscription.
 	Checkpoint string `protobuf:"bytes,2,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	// As in FollowRequest.
+	// As in FollowRequest. UPCAST_FAILED ends the call before the atomic append that has the event.
 	Upcast bool `protobuf:"varint,3,opt,name=upcast,proto3" json:"upcast,omitempty"`
 	// Continue if selected events were removed before the subscription held them for this reader. Otherwise the call ends
 	// with EVENTS_MISSING.
 	AcceptIncomplete bool `protobuf:"varint,4,opt,name=accept_incomplete,json=acceptIncomplete,proto3" json:"accept_incomplete,omitempty"`
 	// The copy keeps removed events. So it also lacks those of deleted streams, and those that a release has skipped: both
 	// need `accept_incomplete`. Nodes before version 0.2.5 ignore this field.
-	KeepRemoved   bool `protobuf:"varint,5,opt,name=keep_removed,json=keepRemoved,proto3" json:"keep_removed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	KeepRemoved bool `protobuf:"varint,5,opt,name=keep_removed,json=keepRemoved,proto3" json:"keep_removed,omitempty"`
+	// As in ReadRequest.
+	AcceptUnconverted bool `protobuf:"varint,15,opt,name=accept_unconverted,json=acceptUnconverted,proto3" json:"accept_unconverted,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *FollowChangesRequest) Reset() {
@@ -98,6 +100,13 @@ func (x *FollowChangesRequest) GetAcceptIncomplete() bool {
 func (x *FollowChangesRequest) GetKeepRemoved() bool {
 	if x != nil {
 		return x.KeepRemoved
+	}
+	return false
+}
+
+func (x *FollowChangesRequest) GetAcceptUnconverted() bool {
+	if x != nil {
+		return x.AcceptUnconverted
 	}
 	return false
 }
@@ -929,7 +938,7 @@ var File_reckon_v1_changes_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_changes_proto_rawDesc = "" +
 	"\n" +
-	"\x17reckon/v1/changes.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x1creckon/v1/subscription.proto\x1a\x1dreckon/v1/subscriptions.proto\"\xde\x01\n" +
+	"\x17reckon/v1/changes.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x1creckon/v1/subscription.proto\x1a\x1dreckon/v1/subscriptions.proto\"\x8d\x02\n" +
 	"\x14FollowChangesRequest\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\x12\x1e\n" +
 	"\n" +
@@ -937,7 +946,8 @@ const file_reckon_v1_changes_proto_rawDesc = "" +
 	"checkpoint\x12\x16\n" +
 	"\x06upcast\x18\x03 \x01(\bR\x06upcast\x12+\n" +
 	"\x11accept_incomplete\x18\x04 \x01(\bR\x10acceptIncomplete\x12!\n" +
-	"\fkeep_removed\x18\x05 \x01(\bR\vkeepRemoved\"\x9a\x02\n" +
+	"\fkeep_removed\x18\x05 \x01(\bR\vkeepRemoved\x12-\n" +
+	"\x12accept_unconverted\x18\x0f \x01(\bR\x11acceptUnconverted\"\x9a\x02\n" +
 	"\vChangeBatch\x12/\n" +
 	"\achanges\x18\x01 \x03(\v2\x15.reckon.v1.ChangeItemR\achanges\x12\x1e\n" +
 	"\n" +

@@ -195,8 +195,8 @@ type Event struct {
 	// The name of the key with which the store has encrypted `data`. Empty: the data is stored plain, or the event was
 	// imported as erased.
 	EncryptionKey string `protobuf:"bytes,18,opt,name=encryption_key,json=encryptionKey,proto3" json:"encryption_key,omitempty"`
-	// Why the event does not have the current schema version, although the request has `upcast`. Contains no value of the
-	// event. An import ignores it.
+	// Why the event does not have the current schema version, although the request has `upcast`: its version and the later
+	// ones have no step, or the request has `accept_unconverted`. Contains no value of the event. An import ignores it.
 	UpcastError string `protobuf:"bytes,20,opt,name=upcast_error,json=upcastError,proto3" json:"upcast_error,omitempty"`
 	// The W3C trace context of the append. Empty: it had none, or the store was below feature level 7. An import ignores
 	// it.

@@ -486,8 +486,7 @@ type RegisterSchemaResponse struct {
 	Created bool `protobuf:"varint,2,opt,name=created,proto3" json:"created,omitempty"`
 	// The keywords and formats of the JSON Schema that validation ignores, such as `format: guid`.
 	Ignored []string `protobuf:"bytes,20,rep,name=ignored,proto3" json:"ignored,omitempty"`
-	// A sentence for each step of an older version that now ends at a lower version, and for each new step, rule and
-	// pattern that may not mean what it seems to.
+	// A sentence for each new step, rule and pattern that may not mean what it seems to.
 	Notices       []string `protobuf:"bytes,21,rep,name=notices,proto3" json:"notices,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1178,9 +1177,9 @@ type UpcastEventResponse struct {
 	Metadata []byte                 `protobuf:"bytes,2,opt,name=metadata,proto3" json:"metadata,omitempty"`
 	// The version of the returned data.
 	SchemaVersion uint32 `protobuf:"varint,3,opt,name=schema_version,json=schemaVersion,proto3" json:"schema_version,omitempty"`
-	// Why a step failed; the event is then unchanged. Empty: no step failed.
+	// Why the upcast failed; the event is then unchanged. Empty: it has not failed.
 	Failure string `protobuf:"bytes,4,opt,name=failure,proto3" json:"failure,omitempty"`
-	// Why the event has stopped below the current version, although no step failed. Empty: it has not.
+	// Why the event stays below the current version, although the upcast has not failed. Empty: it does not.
 	Incomplete    string `protobuf:"bytes,20,opt,name=incomplete,proto3" json:"incomplete,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -1051,13 +1051,15 @@ type ReadRequest struct {
 	// Only events stored at this time or earlier, in microseconds since 1970 UTC. Must not be less than `since_us`.
 	UntilUs *uint64 `protobuf:"varint,7,opt,name=until_us,json=untilUs,proto3,oneof" json:"until_us,omitempty"`
 	// Converts each event to the current schema version of its type, by the upcasts that are registered when the read
-	// begins. An event whose upcast fails is returned as it is stored, with `upcast_error`.
+	// begins. If the upcast of an event fails, the call ends before that event with UPCAST_FAILED.
 	Upcast bool `protobuf:"varint,8,opt,name=upcast,proto3" json:"upcast,omitempty"`
 	// Needs `upcast`. The first batch also has the `upcast_revisions` of these event types, even if it has no events.
 	// `$all` names one revision for all types. At most 10,000.
-	RevisionsOf   []string `protobuf:"bytes,9,rep,name=revisions_of,json=revisionsOf,proto3" json:"revisions_of,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	RevisionsOf []string `protobuf:"bytes,9,rep,name=revisions_of,json=revisionsOf,proto3" json:"revisions_of,omitempty"`
+	// Needs `upcast`. Returns an event whose upcast fails in its older version, with `upcast_error`.
+	AcceptUnconverted bool `protobuf:"varint,15,opt,name=accept_unconverted,json=acceptUnconverted,proto3" json:"accept_unconverted,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ReadRequest) Reset() {
@@ -1151,6 +1153,13 @@ func (x *ReadRequest) GetRevisionsOf() []string {
 		return x.RevisionsOf
 	}
 	return nil
+}
+
+func (x *ReadRequest) GetAcceptUnconverted() bool {
+	if x != nil {
+		return x.AcceptUnconverted
+	}
+	return false
 }
 
 type ReadResponse struct {
@@ -1479,9 +1488,11 @@ type ReadAllRequest struct {
 	// Absent: all events.
 	Filter *Filter `protobuf:"bytes,8,opt,name=filter,proto3" json:"filter,omitempty"`
 	// As in ReadRequest. The filter sees events as they are stored.
-	Upcast        bool `protobuf:"varint,9,opt,name=upcast,proto3" json:"upcast,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Upcast bool `protobuf:"varint,9,opt,name=upcast,proto3" json:"upcast,omitempty"`
+	// As in ReadRequest.
+	AcceptUnconverted bool `protobuf:"varint,15,opt,name=accept_unconverted,json=acceptUnconverted,proto3" json:"accept_unconverted,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ReadAllRequest) Reset() {
@@ -1573,6 +1584,13 @@ func (x *ReadAllRequest) GetFilter() *Filter {
 func (x *ReadAllRequest) GetUpcast() bool {
 	if x != nil {
 		return x.Upcast
+	}
+	return false
+}
+
+func (x *ReadAllRequest) GetAcceptUnconverted() bool {
+	if x != nil {
+		return x.AcceptUnconverted
 	}
 	return false
 }
@@ -3867,7 +3885,7 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\x05start\x18\x02 \x01(\bH\x00R\x05start\x12\x12\n" +
 	"\x03end\x18\x03 \x01(\bH\x00R\x03end\x12\x19\n" +
 	"\atime_us\x18\x04 \x01(\x04H\x00R\x06timeUsB\x06\n" +
-	"\x04kind\"\xf2\x02\n" +
+	"\x04kind\"\xa1\x03\n" +
 	"\vReadRequest\x12\x1b\n" +
 	"\tstream_id\x18\x01 \x01(\tR\bstreamId\x122\n" +
 	"\tdirection\x18\x02 \x01(\x0e2\x14.reckon.v1.DirectionR\tdirection\x12-\n" +
@@ -3878,7 +3896,8 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\bsince_us\x18\x06 \x01(\x04H\x00R\asinceUs\x88\x01\x01\x12\x1e\n" +
 	"\buntil_us\x18\a \x01(\x04H\x01R\auntilUs\x88\x01\x01\x12\x16\n" +
 	"\x06upcast\x18\b \x01(\bR\x06upcast\x12!\n" +
-	"\frevisions_of\x18\t \x03(\tR\vrevisionsOfB\v\n" +
+	"\frevisions_of\x18\t \x03(\tR\vrevisionsOf\x12-\n" +
+	"\x12accept_unconverted\x18\x0f \x01(\bR\x11acceptUnconvertedB\v\n" +
 	"\t_since_usB\v\n" +
 	"\t_until_us\"{\n" +
 	"\fReadResponse\x12/\n" +
@@ -3906,7 +3925,7 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\x0eUpcastRevision\x12\x1d\n" +
 	"\n" +
 	"event_type\x18\x01 \x01(\tR\teventType\x12\x1a\n" +
-	"\brevision\x18\x02 \x01(\tR\brevision\"\x87\x03\n" +
+	"\brevision\x18\x02 \x01(\tR\brevision\"\xb6\x03\n" +
 	"\x0eReadAllRequest\x122\n" +
 	"\tdirection\x18\x01 \x01(\x0e2\x14.reckon.v1.DirectionR\tdirection\x12-\n" +
 	"\n" +
@@ -3917,7 +3936,8 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\bsince_us\x18\x06 \x01(\x04H\x00R\asinceUs\x88\x01\x01\x12\x1e\n" +
 	"\buntil_us\x18\a \x01(\x04H\x01R\auntilUs\x88\x01\x01\x12)\n" +
 	"\x06filter\x18\b \x01(\v2\x11.reckon.v1.FilterR\x06filter\x12\x16\n" +
-	"\x06upcast\x18\t \x01(\bR\x06upcastB\v\n" +
+	"\x06upcast\x18\t \x01(\bR\x06upcast\x12-\n" +
+	"\x12accept_unconverted\x18\x0f \x01(\bR\x11acceptUnconvertedB\v\n" +
 	"\t_since_usB\v\n" +
 	"\t_until_us\"\x81\x01\n" +
 	"\x0fReadAllResponse\x122\n" +

@@ -1500,7 +1500,8 @@ type OpenConsumer struct {
 	KeyWindow uint32 `protobuf:"varint,3,opt,name=key_window,json=keyWindow,proto3" json:"key_window,omitempty"`
 	// True: the consumer receives no event before its first `demand`.
 	Pull bool `protobuf:"varint,4,opt,name=pull,proto3" json:"pull,omitempty"`
-	// As in FollowRequest. The selector and the key of the subscription see events as they are stored.
+	// As in FollowRequest. The selector and the key of the subscription see events as they are stored. If the upcast of
+	// an event fails, the node parks it instead of sending it.
 	Upcast bool `protobuf:"varint,5,opt,name=upcast,proto3" json:"upcast,omitempty"`
 	// How many events may be pending at this consumer. Absent: only the subscription's `max_in_flight` limits them. Needs
 	// feature level 7.
@@ -1511,8 +1512,10 @@ type OpenConsumer struct {
 	// standby until its next request. So it must answer each `role` with `standby` by a request, such as an empty
 	// `settle`. Nodes before version 0.2.5 ignore this.
 	ExtendsTimeouts bool `protobuf:"varint,8,opt,name=extends_timeouts,json=extendsTimeouts,proto3" json:"extends_timeouts,omitempty"`
-	unknownFields   protoimpl.UnknownFields
-	sizeCache       protoimpl.SizeCache
+	// As in ReadRequest.
+	AcceptUnconverted bool `protobuf:"varint,15,opt,name=accept_unconverted,json=acceptUnconverted,proto3" json:"accept_unconverted,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *OpenConsumer) Reset() {
@@ -1597,6 +1600,13 @@ func (x *OpenConsumer) GetUser() string {
 func (x *OpenConsumer) GetExtendsTimeouts() bool {
 	if x != nil {
 		return x.ExtendsTimeouts
+	}
+	return false
+}
+
+func (x *OpenConsumer) GetAcceptUnconverted() bool {
+	if x != nil {
+		return x.AcceptUnconverted
 	}
 	return false
 }
@@ -2309,10 +2319,13 @@ type FollowRequest struct {
 	// Which writes the node must have applied before it sends the first event. No choice leaves out events.
 	Consistency *Consistency `protobuf:"bytes,5,opt,name=consistency,proto3" json:"consistency,omitempty"`
 	// Converts each event to the current schema version of its type, by the upcasts that are registered when it is sent.
-	// Selector and filter see events as they are stored.
-	Upcast        bool `protobuf:"varint,6,opt,name=upcast,proto3" json:"upcast,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Selector and filter see events as they are stored. If the upcast of an event fails, the call ends before that event
+	// with UPCAST_FAILED.
+	Upcast bool `protobuf:"varint,6,opt,name=upcast,proto3" json:"upcast,omitempty"`
+	// As in ReadRequest.
+	AcceptUnconverted bool `protobuf:"varint,15,opt,name=accept_unconverted,json=acceptUnconverted,proto3" json:"accept_unconverted,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *FollowRequest) Reset() {
@@ -2383,6 +2396,13 @@ func (x *FollowRequest) GetConsistency() *Consistency {
 func (x *FollowRequest) GetUpcast() bool {
 	if x != nil {
 		return x.Upcast
+	}
+	return false
+}
+
+func (x *FollowRequest) GetAcceptUnconverted() bool {
+	if x != nil {
+		return x.AcceptUnconverted
 	}
 	return false
 }
@@ -3720,7 +3740,7 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x06demand\x18\x02 \x01(\v2\x11.reckon.v1.DemandH\x00R\x06demand\x12+\n" +
 	"\x06settle\x18\x03 \x01(\v2\x11.reckon.v1.SettleH\x00R\x06settle\x12\x14\n" +
 	"\x04lost\x18\x04 \x01(\bH\x00R\x04lostB\t\n" +
-	"\amessage\"\x95\x02\n" +
+	"\amessage\"\xc4\x02\n" +
 	"\fOpenConsumer\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\x12\x1a\n" +
 	"\bconsumer\x18\x02 \x01(\tR\bconsumer\x12\x1d\n" +
@@ -3731,7 +3751,8 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\vpending_max\x18\x06 \x01(\rR\n" +
 	"pendingMax\x12\x12\n" +
 	"\x04user\x18\a \x01(\tR\x04user\x12)\n" +
-	"\x10extends_timeouts\x18\b \x01(\bR\x0fextendsTimeouts\"X\n" +
+	"\x10extends_timeouts\x18\b \x01(\bR\x0fextendsTimeouts\x12-\n" +
+	"\x12accept_unconverted\x18\x0f \x01(\bR\x11acceptUnconverted\"X\n" +
 	"\x06Demand\x12\x12\n" +
 	"\x03add\x18\x01 \x01(\x04H\x00R\x03add\x12\x12\n" +
 	"\x03set\x18\x02 \x01(\x04H\x00R\x03set\x12\x1e\n" +
@@ -3783,7 +3804,7 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\aattempt\x18\x03 \x01(\rR\aattempt\x12\x1a\n" +
 	"\breplayed\x18\x04 \x01(\bR\breplayed\x12\x10\n" +
 	"\x03key\x18\x05 \x01(\tR\x03key\x12\x14\n" +
-	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\"\x93\x02\n" +
+	"\x05epoch\x18\x06 \x01(\x04R\x05epoch\"\xc2\x02\n" +
 	"\rFollowRequest\x12/\n" +
 	"\bselector\x18\x01 \x01(\v2\x13.reckon.v1.SelectorR\bselector\x12)\n" +
 	"\x06filter\x18\x02 \x01(\v2\x11.reckon.v1.FilterR\x06filter\x12-\n" +
@@ -3791,7 +3812,8 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"start_from\x18\x03 \x01(\v2\x13.reckon.v1.ReadFromR\x04from\x12%\n" +
 	"\x0einclude_system\x18\x04 \x01(\bR\rincludeSystem\x128\n" +
 	"\vconsistency\x18\x05 \x01(\v2\x16.reckon.v1.ConsistencyR\vconsistency\x12\x16\n" +
-	"\x06upcast\x18\x06 \x01(\bR\x06upcast\"\xb3\x01\n" +
+	"\x06upcast\x18\x06 \x01(\bR\x06upcast\x12-\n" +
+	"\x12accept_unconverted\x18\x0f \x01(\bR\x11acceptUnconverted\"\xb3\x01\n" +
 	"\x0eFollowResponse\x121\n" +
 	"\x06header\x18\x01 \x01(\v2\x17.reckon.v1.FollowHeaderH\x00R\x06header\x12/\n" +
 	"\x06events\x18\x02 \x01(\v2\x15.reckon.v1.EventBatchH\x00R\x06events\x122\n" +

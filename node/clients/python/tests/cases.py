@@ -161,6 +161,7 @@ class Steps:
         # Each call must accept a UUID as a name.
         self.client, self.name = client, uuid4()
         self.checkpoint, self.key_ids = None, set()
+        self.conversion = {"upcast": True}
         self.times = {"past": datetime(1960, 1, 1, tzinfo=UTC), "future": datetime.max.replace(tzinfo=UTC)}
 
     def round_trip(self, data=None, **options):
@@ -186,7 +187,7 @@ class Steps:
             return f"{span.get_span_context().trace_id:032x}" in self.round_trip().raw.traceparent
 
     def read(self):
-        return [event.version for event in self.client.read(self.name, upcast=True)]
+        return [event.version for event in self.client.read(self.name, **self.conversion)]
 
     def tick(self, count):
         for number in range(int(count)):
@@ -222,14 +223,14 @@ class Steps:
         return "none" if event.occurred_at is None else (event.occurred_at - EPOCH) // MICROSECOND
 
     def follow(self):
-        return [event.version for event in self.client.follow(self.name, upcast=True, until_caught_up=True)]
+        return [event.version for event in self.client.follow(self.name, until_caught_up=True, **self.conversion)]
 
     def first(self):
         return next(self.client.follow(self.name)).version
 
     def changes(self, mode=None):
-        words, options = [], {"checkpoint": self.checkpoint, "upcast": True, "accept_incomplete": mode == "incomplete"}
-        for batch in self.client.changes(self.name, **options):
+        words, options = [], {"checkpoint": self.checkpoint, "accept_incomplete": mode == "incomplete"}
+        for batch in self.client.changes(self.name, **options, **self.conversion):
             for change in batch.changes:
                 match change:
                     case reckon.Event():
@@ -266,6 +267,9 @@ class Steps:
 
     def erase(self, target):
         return getattr(self.client, f"erase_{target}")(self.name).changed
+
+    def accept(self):
+        self.conversion["accept_unconverted"] = True
 
     def break_upcast(self):
         definition = {"upcasts": [{"from_version": 1, "transform": '{"data": event.data.missing}'}]}
@@ -306,7 +310,7 @@ class Steps:
             return "incomplete"
 
     def upcast(self, value, every=None):
-        return self.decide(value, every, upcast=True)
+        return self.decide(value, every, **self.conversion)
 
     def restore(self, value, every=None):
         convert = CONVERSIONS[value]
@@ -351,7 +355,7 @@ class Steps:
 
         options = {"extend_for": int(extend_for_ms) / 1000} if extend_for_ms else {}
         chosen = handle_async if isinstance(self.client, Awaiting) else handle
-        getattr(self.client, method)(self.name, chosen, upcast=True, until_caught_up=True, **options)
+        getattr(self.client, method)(self.name, chosen, until_caught_up=True, **self.conversion, **options)
         return handled
 
     def batches(self, handler, extend_for_ms=None):

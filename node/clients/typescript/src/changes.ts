@@ -16,6 +16,8 @@ export interface ChangesOptions extends Abortable, LackOptions {
   checkpoint?: string | null | undefined;
   /** Converts each event to the current schema version of its type. */
   upcast?: boolean | undefined;
+  /** Returns an event whose upcast fails, instead of throwing `UPCAST_FAILED`. */
+  acceptUnconverted?: boolean | undefined;
   /** Continues if selected events are already removed, with a call of `onLack` or else a warning. */
   acceptIncomplete?: boolean | undefined;
   /** The copy ignores removals, so deleted and skipped events count as missing too. Needs a store of version 0.2.5. */
@@ -60,7 +62,7 @@ export async function* changes<E extends EventBody>(
 ): AsyncGenerator<ChangeBatch<E>, void> {
   checkKeys("options", options, [
     "checkpoint",
-    "upcast",
+    "upcast", "acceptUnconverted",
     "acceptIncomplete",
     "keepRemoved",
     "reader",
@@ -69,13 +71,13 @@ export async function* changes<E extends EventBody>(
     "onDoubt",
     "signal",
   ]);
-  const { upcast, acceptIncomplete, keepRemoved, signal, onLack, reader = hostname() } = options;
+  const { upcast, acceptUnconverted, acceptIncomplete, keepRemoved, signal, onLack, reader = hostname() } = options;
   checkType("reader", reader, "string");
   const subject = `the reader of ${name}`;
   const { onError = (error: Error) => warn(`${subject} keeps trying: ${error.message}`) } = options;
   const reportLack = lackReporter(subject, options);
   const subscription = refer(name);
-  const request = { subscription, checkpoint: options.checkpoint ?? "", upcast, acceptIncomplete, keepRemoved };
+  const request = { subscription, checkpoint: options.checkpoint ?? "", upcast, acceptUnconverted, acceptIncomplete, keepRemoved };
   let unfinished: Change<E>[] = [];
   let caughtUp = false;
   let isFirstPass = true;

@@ -41,6 +41,8 @@ export interface ConsumeOptions extends Abortable {
   consumer?: string | undefined;
   /** Converts each event to the current schema version of its type. */
   upcast?: boolean | undefined;
+  /** Delivers an event whose upcast fails. Otherwise the store parks it. */
+  acceptUnconverted?: boolean | undefined;
   /**
    * Called when a handler fails, and without an event when the call could not be reopened within the timeout. The
    * consumer continues unless this throws. Default: a process warning.
@@ -53,7 +55,7 @@ export interface ConsumeBatchesOptions extends Omit<ConsumeOptions, "concurrency
   maxEvents?: number | undefined;
 }
 
-const OPTIONS = ["extendForMs", "untilCaughtUp", "consumer", "upcast", "onError", "signal"] as const;
+const OPTIONS = ["extendForMs", "untilCaughtUp", "consumer", "upcast", "acceptUnconverted", "onError", "signal"] as const;
 
 export async function consume<E extends EventBody>(
   connection: Connection,
@@ -85,7 +87,7 @@ async function run<E extends EventBody>(
   batchMax: number,
   options: ConsumeOptions,
 ): Promise<void> {
-  const { signal, upcast, untilCaughtUp = false, consumer = hostname() } = options;
+  const { signal, upcast, acceptUnconverted, untilCaughtUp = false, consumer = hostname() } = options;
   checkType("untilCaughtUp", untilCaughtUp, "boolean");
   const concurrency = Number(integer("concurrency", options.concurrency ?? 1, 1, CONCURRENCY_MAX));
   const extendForMs = milliseconds("extendForMs", options.extendForMs ?? EXTEND_MS_DEFAULT);
@@ -138,7 +140,7 @@ async function run<E extends EventBody>(
       ),
   };
   const subscription = { kind: { case: "name", value: name } } as const;
-  const open = { subscription, consumer, upcast, pull: true, extendsTimeouts: true, keyWindow: PREFETCH_EVENTS_MAX };
+  const open = { subscription, consumer, upcast, acceptUnconverted, pull: true, extendsTimeouts: true, keyWindow: PREFETCH_EVENTS_MAX };
   const request = { message: { case: "open", value: open } } as const;
   let hasLeft = false;
   let prefetchPause = 0;

@@ -27,10 +27,12 @@ export interface Decider<S, E extends EventBody, Output> extends Abortable {
   allowRemoved?: boolean | undefined;
   /** Decides although the data of events is erased. */
   allowErased?: boolean | undefined;
-  /** Sets both, and also decides although an upcast failed. */
+  /** Sets both. */
   allowIncomplete?: boolean | undefined;
   /** Converts each event to the current schema version of its type. */
   upcast?: boolean | undefined;
+  /** Also folds events that do not reach the current version, and saves no snapshot of them. */
+  acceptUnconverted?: boolean | undefined;
 }
 
 export interface StreamDecider<S, E extends EventBody = EventBody> extends Decider<S, E, NewEvent<NoInfer<E>>> {
@@ -68,7 +70,7 @@ export interface StreamDecision<S> extends Decision<S, Appended> {
 const ALLOWANCES = ["allowRemoved", "allowErased", "allowIncomplete"] as const;
 type Allowance = (typeof ALLOWANCES)[number];
 type Allowances = Partial<Record<Allowance, boolean | undefined>>;
-const DECIDER_KEYS = ["initial", "evolve", "decide", "attempts", ...ALLOWANCES, "upcast", "signal"] as const;
+const DECIDER_KEYS = ["initial", "evolve", "decide", "attempts", ...ALLOWANCES, "upcast", "acceptUnconverted", "signal"] as const;
 
 export async function decide<S, E extends EventBody>(
   connection: Connection,
@@ -106,7 +108,7 @@ export async function decideByQuery<S, E extends EventBody>(
 ): Promise<Decision<S, AppendedMany>> {
   checkKeys("decider", decider, [...DECIDER_KEYS, "refuseDoubt"]);
   checkList("query", query);
-  const { signal, upcast } = decider;
+  const { signal, upcast, acceptUnconverted } = decider;
   const onLack = (lack: Lack) => {
     refuseIncomplete(decider, "allowRemoved", `the query lacks ${nameLack(lack)}`);
   };
@@ -117,7 +119,7 @@ export async function decideByQuery<S, E extends EventBody>(
     reports.doubt = true;
   };
   const fold = async () => {
-    const reading = new Reading<E>(connection, { filter: { query } }, { signal, upcast, onLack, onDoubt });
+    const reading = new Reading<E>(connection, { filter: { query } }, { signal, upcast, acceptUnconverted, onLack, onDoubt });
     let state = decider.initial();
     await Reading.visit(reading, (event) => (state = evolve(decider, state, event)));
     return { state, fromPosition: reading.nextPosition };
@@ -156,7 +158,7 @@ async function foldStream<S, E extends EventBody>(
   allowed: Allowances,
   start: FoldStart<S> | undefined,
 ): Promise<Folded<S>> {
-  const { signal, upcast } = decider;
+  const { signal, upcast, acceptUnconverted } = decider;
   const read = new ReadRevisions(upcast ?? false, start?.revisions);
   const folded = { read, eventTypes: new Set(start?.revisions.keys()), events: 0, isWhole: true };
   const covered = start?.version ?? -1n;
@@ -180,7 +182,7 @@ async function foldStream<S, E extends EventBody>(
   const reading = new Reading<E>(
     connection,
     { stream, revisions: read },
-    { from: start?.version, signal, upcast, onLack },
+    { from: start?.version, signal, upcast, acceptUnconverted, onLack },
   );
   try {
     await Reading.visit(reading, (event) => {
@@ -224,8 +226,10 @@ function evolve<S, E extends EventBody>(
 ): S {
   const { stream, version, erased, upcastError } = event;
   if (erased) refuseIncomplete(allowed, "allowErased", `${stream}@${version} is erased`);
-  else if (upcastError)
-    refuseIncomplete(allowed, "allowIncomplete", `${stream}@${version} has no current schema version: ${upcastError}`);
+  else if (upcastError && !decider.acceptUnconverted)
+    throw new IncompleteHistoryError(
+      `cannot decide: ${stream}@${version} has no current schema version: ${upcastError}; register a step, or set acceptUnconverted: true`,
+    );
   const next = decider.evolve(state, event);
   if (types.isPromise(next)) throw invalid("the result of evolve", next, "a state; evolve cannot be async");
   return next;

@@ -15,6 +15,8 @@ export interface FollowOptions extends Abortable, LackOptions {
   from?: From | undefined;
   /** Converts each event to the current schema version of its type. */
   upcast?: boolean | undefined;
+  /** Returns an event whose upcast fails, instead of throwing `UPCAST_FAILED`. */
+  acceptUnconverted?: boolean | undefined;
   /** Ends the iteration when all stored events have been returned. */
   untilCaughtUp?: boolean | undefined;
   /** Called each time that all stored events have been returned. */
@@ -31,7 +33,7 @@ export async function* follow<E extends EventBody>(
     "stream",
     "filter",
     "from",
-    "upcast",
+    "upcast", "acceptUnconverted",
     "untilCaughtUp",
     "onCaughtUp",
     "onError",
@@ -39,7 +41,7 @@ export async function* follow<E extends EventBody>(
     "onDoubt",
     "signal",
   ]);
-  const { stream = "$all", from = "start", untilCaughtUp = false, upcast, signal, onCaughtUp } = options;
+  const { stream = "$all", from = "start", untilCaughtUp = false, upcast, acceptUnconverted, signal, onCaughtUp } = options;
   checkType("untilCaughtUp", untilCaughtUp, "boolean");
   const subject = `the follower of ${stream}`;
   const { onError = (error: Error) => warn(`${subject} keeps trying: ${error.message}`) } = options;
@@ -52,7 +54,7 @@ export async function* follow<E extends EventBody>(
   const advance = (value: bigint) => {
     if (startFrom.kind.case !== "at" || startFrom.kind.value < value) startFrom.kind = { case: "at", value };
   };
-  const request = { selector, filter: encodeFilter(options.filter), startFrom, upcast };
+  const request = { selector, filter: encodeFilter(options.filter), startFrom, upcast, acceptUnconverted };
   const attempt: AttemptOptions = { signal };
   let last: v1.Event | undefined;
   const onOpen = () => last && checkHistory(connection, last, signal);

@@ -32,6 +32,8 @@ export interface ReadOptions extends Abortable, LackOptions {
   limit?: bigint | number | undefined;
   /** Converts each event to the current schema version of its type. */
   upcast?: boolean | undefined;
+  /** Returns an event whose upcast fails, instead of throwing `UPCAST_FAILED`. */
+  acceptUnconverted?: boolean | undefined;
   /** Which writes the read reflects. Default: "linearizable", all acknowledged ones. */
   consistency?: "linearizable" | "stale" | { atLeastPosition: bigint | number } | undefined;
 }
@@ -68,7 +70,7 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
       "until",
       "backward",
       "limit",
-      "upcast",
+      "upcast", "acceptUnconverted",
       "consistency",
       "onLack",
       "onDoubt",
@@ -245,7 +247,7 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
   }
 
   #open(): Promise<OpenedRead | WholeRead> {
-    const { backward, upcast, signal, consistency } = this.#options;
+    const { backward, upcast, acceptUnconverted, signal, consistency } = this.#options;
     const applied = this.#header?.nextPosition;
     const options = { signal, resumed: applied !== undefined, beganAt: applied };
     const range = {
@@ -253,6 +255,7 @@ export class Reading<E extends EventBody = EventBody> implements AsyncIterable<R
       ...this.#remainingRange(),
       limit: this.#left,
       upcast,
+      acceptUnconverted,
       // A node that lags must first apply all events that the first node had.
       consistency: { kind: encodeConsistency(applied ? { atLeastPosition: applied - 1n } : consistency) },
     };

@@ -11,5 +11,6 @@ pub mod query;
 pub mod read_from;
 pub mod selector;
 pub mod time;
+pub mod upcast;
 
 pub use reckon_program::{credentials, endpoint};

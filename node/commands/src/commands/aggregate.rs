@@ -48,9 +48,8 @@ pub struct Aggregate {
     /// Include system streams, whose names start with `$`.
     #[arg(long, conflicts_with = "stream")]
     include_system: bool,
-    /// Convert events to the current schema version of their type.
-    #[arg(long)]
-    upcast: bool,
+    #[command(flatten)]
+    conversion: Conversion,
     #[command(flatten)]
     times: Times,
     #[command(flatten)]
@@ -59,6 +58,17 @@ pub struct Aggregate {
     completeness: CompletenessArgs,
     #[command(flatten)]
     filter: FilterArgs,
+}
+
+/// How events of older schema versions are treated.
+#[derive(Debug, clap::Args)]
+struct Conversion {
+    /// Convert events to the current schema version of their type.
+    #[arg(long)]
+    upcast: bool,
+    /// Accept events in older schema versions: those whose upcast fails, or all of them without --upcast.
+    #[arg(long)]
+    accept_unconverted: bool,
 }
 
 /// How the state is folded.
@@ -161,7 +171,8 @@ impl Aggregate {
             since_us: self.times.since.map(|moment| moment.0),
             until_us: self.times.until.map(|moment| moment.0),
             consistency: self.consistency.to_message(),
-            upcast: self.upcast,
+            upcast: self.conversion.upcast,
+            accept_unconverted: self.conversion.accept_unconverted,
             accept_incomplete: self.completeness.accept_incomplete,
         })
     }

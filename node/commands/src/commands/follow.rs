@@ -7,6 +7,7 @@ use crate::arguments::completeness::CompletenessArgs;
 use crate::arguments::consistency::ConsistencyArgs;
 use crate::arguments::filter::FilterArgs;
 use crate::arguments::read_from::From;
+use crate::arguments::upcast::UpcastArgs;
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::events::{Until, print_until};
@@ -37,9 +38,8 @@ pub struct Follow {
     /// Include system streams, whose names start with `$`.
     #[arg(long)]
     include_system: bool,
-    /// Convert events to the current schema version of their type.
-    #[arg(long)]
-    upcast: bool,
+    #[command(flatten)]
+    conversion: UpcastArgs,
     #[command(flatten)]
     consistency: ConsistencyArgs,
     #[command(flatten)]
@@ -63,7 +63,8 @@ impl Follow {
             from: self.from.map(From::to_message),
             include_system: self.include_system,
             consistency: self.consistency.to_message(),
-            upcast: self.upcast,
+            upcast: self.conversion.upcast,
+            accept_unconverted: self.conversion.accept_unconverted,
         });
         let until = Until { events: self.limit, caught_up: self.until_caught_up, since_us: 0 };
         print_until(following, until, self.stream.as_deref(), output).await

@@ -7,6 +7,7 @@ use crate::arguments::consistency::ConsistencyArgs;
 use crate::arguments::filter::FilterArgs;
 use crate::arguments::read_from::From;
 use crate::arguments::time::{Moment, Times};
+use crate::arguments::upcast::UpcastArgs;
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::answers::{Counted, print_count};
@@ -68,9 +69,8 @@ struct ReadOptions {
     /// Read at most this many events.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     limit: Option<u64>,
-    /// Convert events to the current schema version of their type.
-    #[arg(long)]
-    upcast: bool,
+    #[command(flatten)]
+    conversion: UpcastArgs,
     #[command(flatten)]
     times: Times,
     #[command(flatten)]
@@ -94,7 +94,8 @@ impl Read {
                 direction: self.options.direction(),
                 from: self.from.map(From::to_message),
                 limit: self.options.limit.unwrap_or(0),
-                upcast: self.options.upcast,
+                upcast: self.options.conversion.upcast,
+                accept_unconverted: self.options.conversion.accept_unconverted,
                 consistency: self.options.consistency.to_message(),
                 since_us: self.options.times.since.map(|moment| moment.0),
                 until_us: self.options.times.until.map(|moment| moment.0),
@@ -130,7 +131,8 @@ impl ReadAll {
             direction: self.options.direction(),
             from: self.from.map(From::to_message),
             limit: self.options.limit.unwrap_or(0),
-            upcast: self.options.upcast,
+            upcast: self.options.conversion.upcast,
+            accept_unconverted: self.options.conversion.accept_unconverted,
             consistency: self.options.consistency.to_message(),
             include_system: self.include_system,
             since_us: self.options.times.since.map(|moment| moment.0),
@@ -182,7 +184,8 @@ impl ReadAll {
             from: from.map(From::to_message),
             include_system: self.include_system,
             consistency: None,
-            upcast: self.options.upcast,
+            upcast: self.options.conversion.upcast,
+            accept_unconverted: self.options.conversion.accept_unconverted,
         });
         let since_us = since.map_or(0, |moment| moment.0);
         let until = Until { events: self.options.limit, caught_up: false, since_us };

@@ -172,6 +172,7 @@ impl<'a> Writer<'a> {
             subscription: Some(options.subscription.as_str().into()),
             checkpoint: self.saved.clone(),
             upcast: options.upcast,
+            accept_unconverted: options.accept_unconverted,
             accept_incomplete: options.accept_incomplete,
             keep_removed: options.keep_removed,
         };

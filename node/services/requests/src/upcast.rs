@@ -1,11 +1,11 @@
-//! The field `upcast` of reads, follower streams, consumers and aggregations.
+//! The fields `upcast` and `accept_unconverted` of reads, follower streams, consumers and aggregations.
 
 use std::sync::Arc;
 
 use reckon_api::v1;
 use reckon_base::metrics::UpcastMetrics;
 use reckon_data::schemas::Registry;
-use reckon_data::schemas::upcast::{Converted, Upcaster};
+use reckon_data::schemas::upcast::{Converted, Unconverted, Upcaster};
 use reckon_engine::engine::{FeatureLevel, RecordedEvent};
 use reckon_raft::Member;
 use tokio::time::Instant;
@@ -18,6 +18,7 @@ use crate::{level, wire};
 pub struct Upcasting {
     member: Arc<Member>,
     upcasts: Upcasts,
+    accept_unconverted: bool,
 }
 
 /// The upcasts of one node.
@@ -32,30 +33,43 @@ impl Upcasts {
         Self { registry, metrics }
     }
 
-    /// Admits the field `upcast` of a request. `None`: it is not set.
+    /// Admits the fields `upcast` and `accept_unconverted` of a request. `None`: it converts no event.
     pub async fn admit(
         &self,
-        is_requested: bool,
+        upcast: bool,
+        accept_unconverted: bool,
         member: &Arc<Member>,
         deadline: Instant,
     ) -> Result<Option<Upcasting>, Status> {
-        if !is_requested {
-            return Ok(None);
+        if !upcast {
+            return if accept_unconverted {
+                Err(wire::acceptance_without_upcast())
+            } else {
+                Ok(None)
+            };
         }
         level::require_confirmed(member, FeatureLevel::DATA, deadline).await?;
-        Ok(Some(Upcasting { member: Arc::clone(member), upcasts: self.clone() }))
+        let member = Arc::clone(member);
+        Ok(Some(Upcasting { member, upcasts: self.clone(), accept_unconverted }))
+    }
+
+    /// Returns an upcaster that keeps the schemas of this moment.
+    pub fn upcaster(&self, member: &Member) -> Upcaster {
+        Upcaster::new(member.reader().schemas(), self.registry.clone(), self.metrics.clone())
     }
 }
 
 impl Upcasting {
     /// Returns an upcaster that keeps the schemas of this moment.
     pub fn current(&self) -> Upcaster {
-        let Upcasts { registry, metrics } = self.upcasts.clone();
-        Upcaster::new(self.member.reader().schemas(), registry, metrics)
+        self.upcasts.upcaster(&self.member).accept_unconverted(self.accept_unconverted)
     }
 
-    /// Upcasts as many events as fit into a message, at least one, by the current schemas and on another thread.
-    pub async fn convert_first(&self, events: Vec<RecordedEvent>) -> Vec<Converted> {
+    /// Like [`Upcaster::upcast_first`], by the current schemas and on another thread.
+    pub async fn convert_first(
+        &self,
+        events: Vec<RecordedEvent>,
+    ) -> Result<Vec<Converted>, Box<Unconverted>> {
         let call = self.clone();
         self.member.offload().run(move || call.current().upcast_first(&events)).await
     }
@@ -63,5 +77,6 @@ impl Upcasting {
 
 /// Converts an upcast event to its protocol message.
 pub fn upcast_message(Converted { event, error }: Converted) -> v1::Event {
-    v1::Event { upcast_error: error.unwrap_or_default(), ..wire::event(&event) }
+    let upcast_error = error.map_or_default(|error| error.to_string());
+    v1::Event { upcast_error, ..wire::event(&event) }
 }

@@ -22,6 +22,7 @@ mod snapshot;
 mod subscription;
 #[cfg(test)]
 mod tests;
+mod upcast;
 
 pub use aggregate::{
     aggregate_incomplete, check_fold_from_snapshot, empty_sum_field, event_reference,
@@ -69,6 +70,7 @@ pub use subscription::{
     subscription_checkpoint, subscription_key, subscription_type, unchangeable_difference,
 };
 use tonic::Status;
+pub use upcast::{acceptance_without_upcast, mixed_schema_versions, upcast_failed};
 use uuid::Uuid;
 
 const STREAM_ID: Limit = Limit { name: "stream_id_bytes_max", maximum: STREAM_ID_BYTES_MAX };

@@ -8,6 +8,7 @@ pub mod links;
 mod schemas;
 mod sweeps;
 mod transfer;
+mod unconverted;
 mod upcasts;
 mod watch;
 

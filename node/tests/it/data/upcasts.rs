@@ -39,10 +39,14 @@ async fn next_events(following: &mut Following) -> Vec<v1::Event> {
     }
 }
 
-async fn consumer(client: &Client) -> TestConsumer {
+async fn consumer(client: &Client, accept_unconverted: bool) -> TestConsumer {
     client_calls::create(client, client_calls::all_events("all")).await.expect("a subscription");
-    let open =
-        v1::OpenConsumer { upcast: true, key_window: 64, ..client_calls::open_request("all") };
+    let open = v1::OpenConsumer {
+        upcast: true,
+        accept_unconverted,
+        key_window: 64,
+        ..client_calls::open_request("all")
+    };
     TestConsumer::open(client, open).await
 }
 
@@ -67,13 +71,13 @@ async fn every_command_upcasts_on_request() {
     for command in
         ["read orders-1", "read-all", "follow --until-caught-up", "consume all --limit 3"]
     {
-        let output = run(&format!("{command} --upcast --output json"));
+        let output = run(&format!("{command} --upcast --accept-unconverted --output json"));
         assert_eq!(printed_data(&output), expected, "{command}");
     }
     assert_eq!(printed_data(&run("read orders-1 --output json"))[0], json!({"total": 5}));
     let filtered = run("read-all --where has(event.data.total) --limit 1 --upcast --output json");
     assert_eq!(printed_data(&filtered)[0], expected[0]);
-    assert_eq!(run("aggregate orders-1 --sum amount --upcast").trim(), "5");
+    assert_eq!(run("aggregate orders-1 --sum amount --upcast --accept-unconverted").trim(), "5");
     assert_eq!(run("aggregate orders-1 --sum amount").trim(), "0");
     let refusal = reckon_fails(follower, &["aggregate", "orders-1", "--from-snapshot", "--upcast"]);
     assert!(refusal.contains("snapshots are not upcast"), "{refusal}");
@@ -87,7 +91,7 @@ async fn metrics_count_converted_and_failed_events() {
     append(&client, "orders-1", events).await;
     register(&client, 2, TO_AMOUNT).await;
     let node = &store.nodes[0];
-    reckon(node, &["read", "orders-1", "--upcast"]);
+    reckon_fails(node, &["read", "orders-1", "--upcast"]);
     wait_for_metric(node, "reckon_upcast_events_total", |events| events == 2).await;
     wait_for_metric(node, "reckon_upcast_failures_total", |events| events == 1).await;
 }
@@ -99,7 +103,7 @@ async fn answers_count_failed_upcasts_and_filters() {
     append(&client, "orders-1", data.map(|data| event("Placed", data)).to_vec()).await;
     register(&client, 2, "{'data': {'cents': event.data.total * 100}}").await;
     for (command, field) in [
-        ("aggregate orders-1 --upcast --sum cents", "upcast_failures"),
+        ("aggregate orders-1 --upcast --accept-unconverted --sum cents", "upcast_failures"),
         ("aggregate --where event.data.total>1 --statistics", "filter_failures"),
         ("count --where event.data.total>1", "filter_failures"),
         ("any --where event.data.total>9", "filter_failures"),
@@ -120,7 +124,7 @@ async fn answers_count_failed_upcasts_and_filters() {
     assert!(matches!(following.try_next().await, Ok(Some(Followed::CaughtUp { .. }))));
     assert_eq!(following.take_filter_failures(), expected);
 
-    let mut consumer = consumer(&client).await;
+    let mut consumer = consumer(&client, true).await;
     for is_converted in [true, false, false] {
         let delivery = consumer.next().await;
         consumer.ack(&delivery);
@@ -131,7 +135,7 @@ async fn answers_count_failed_upcasts_and_filters() {
 #[tokio::test(flavor = "multi_thread")]
 async fn open_calls_use_newly_registered_steps() {
     let (_store, client) = one_node(&[]).await;
-    let (mut following, mut consumer) = (follow(&client), consumer(&client).await);
+    let (mut following, mut consumer) = (follow(&client), consumer(&client, false).await);
     for (version, transform) in [(2, TO_AMOUNT), (3, WITH_CURRENCY)] {
         register(&client, version, transform).await;
         append(&client, "orders-1", vec![event("Placed", r#"{"total":5}"#)]).await;
@@ -183,7 +187,7 @@ async fn grown_pages_are_split_without_gaps() {
     check(&events);
 
     events.clear();
-    let mut consumer = consumer(&client).await;
+    let mut consumer = consumer(&client, false).await;
     for _ in 0..EVENTS {
         let delivery = consumer.next().await;
         consumer.ack(&delivery);
@@ -228,10 +232,10 @@ async fn doubtful_versions_are_not_upcast_silently() {
         &[
             (r#"schema register T --version 3 --upcast 1={"data":{"n":event.data.n*100}}"#, ""),
             (r#"append a --type T --data {"n":1} --metadata {"schema_version":"T.v2"}"#, ""),
-            ("read a --upcast", "may mean 2"),
+            ("read a --upcast", "error: may mean 2"),
             (r#"link create bare --stream a --backfill --start --transform {"metadata":{}}"#, ""),
             ("link wait bare", ""),
-            ("read $link:bare --upcast", "has not set schema_version"),
+            ("read $link:bare --upcast", "error: has not set schema_version"),
             ("link create all --all --transform=", "--transform is empty"),
             (r#"append b --type T --data {"n":1} --metadata {"schema_version":1}"#, ""),
             (r#"append c --type T --data {"n":1} --metadata {"schema_version":"1.0.2"}"#, ""),
@@ -248,7 +252,7 @@ async fn doubtful_versions_are_not_upcast_silently() {
                 "",
             ),
             ("link wait retyped", ""),
-            ("read $link:retyped --upcast", "changed the data or the type"),
+            ("read $link:retyped --upcast", "error: changed the data or the type"),
             (
                 r#"link create bad --all --transform {"data":event.data,"tags":"one"}"#,
                 "error: must be a list",
@@ -257,7 +261,10 @@ async fn doubtful_versions_are_not_upcast_silently() {
             (r#"schema register Empty --version 2 --upcast 1={"data":event.data}"#, ""),
             ("append e --type Empty", ""),
             ("aggregate e --upcast", ""),
-            (r#"schema register T --version 4 --upcast 2={"data":event.data}"#, "now ends at 2"),
+            (
+                r#"schema register T --version 4 --upcast 2={"data":event.data}"#,
+                "error: add a step from 1",
+            ),
             (r#"schema register U --version 2 --upcast 1={"data":event.tags}"#, "reads event.tags"),
         ],
     );

@@ -83,7 +83,7 @@ async fn altered_events_and_options_give_notices() {
     fixture.reckon(r#"append a --type Paid --data {"note":"secret\u0000","total":12}"#);
     fixture.reckon(r#"schema create Paid --version 2 --upcast 1={"data":{"n":event.data.absent}}"#);
     append(&fixture.store.connect(), &["b"], &[event("1e999999")]).await;
-    let log = fixture.read_log("all --upcast").await;
+    let log = fixture.read_log("all --upcast --accept-unconverted").await;
     for notice in ["JsonRepaired", "JsonRefused", "UpcastFailed", "--keep-removed"] {
         assert!(log.contains(notice), "{notice}: {log}");
     }
@@ -91,4 +91,24 @@ async fn altered_events_and_options_give_notices() {
         fixture.database.query("SELECT sum((data->'total')::int) FROM model.events").await,
         "12"
     );
+}
+
+#[tokio::test]
+async fn failed_upcast_stops_the_sink_until_corrected() {
+    const AMOUNTS: &str = "SELECT sum((data->'cents')::int) FROM model.events";
+    let Some(fixture) = Fixture::start(1, "").await else { return };
+    fixture.reckon(r#"append a --type Paid --data {"euros":1}"#);
+    fixture.reckon(r#"append b --type Paid --data {"note":"secret","total":2}"#);
+    fixture.reckon(
+        "schema create Paid --version 2 --upcast 1={'data':{'cents':event.data.euros*100}}",
+    );
+    super::assert_fails(fixture.catch_up("all --upcast").await, &["UpcastFailed", r#"stream "b""#]);
+    assert_eq!(fixture.database.query(AMOUNTS).await, "100");
+
+    fixture.reckon(
+        "schema create Paid --version 3 --upcast 2={'data':event.data} \
+         --upcast 1={'data':{'cents':has(event.data.euros)?event.data.euros*100:event.data.total*100}}",
+    );
+    fixture.catch_up("all --upcast").await.unwrap();
+    assert_eq!(fixture.database.query(AMOUNTS).await, "300");
 }

@@ -117,7 +117,7 @@ async fn commands_report_what_they_did_not_find() {
             ("schema unregister X", "has no schema"),
             ("schema upcast X --data {}", "has no schema"),
             (r#"schema register T --version 2 --upcast 1={"data":{"m":event.data.m}}"#, ""),
-            ("read o --upcast", "2 events did not reach"),
+            ("read o --upcast --accept-unconverted", "2 events did not reach"),
             ("stream truncate o --before 1", ""),
             ("link create l --stream o --backfill --start --filter event.data.m>0", "cannot tell"),
             ("link create whole --stream o --backfill --start", "begins at version 1"),

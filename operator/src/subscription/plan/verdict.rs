@@ -35,7 +35,7 @@ pub mod reason {
     /// The old tables of a sink serve while it fills those of a changed setup.
     pub const REBUILDING: &str = "Rebuilding";
     /// The other problems that a sink reports.
-    pub const SINK_STOPS: [&str; 12] = [
+    pub const SINK_STOPS: [&str; 13] = [
         "InvalidSetting",
         "DatabaseRefused",
         "MissingRight",
@@ -47,6 +47,7 @@ pub mod reason {
         "HistoryChanged",
         "SelectorChanged",
         "EventsMissing",
+        "UpcastFailed",
         "StoreRefused",
     ];
     /// A deployment with the name of the sink belongs to another owner.

@@ -106,6 +106,9 @@ fn http_container(sink: &Sink, node_image: &str) -> Container {
     if sink.upcast == Some(true) {
         args.push("--upcast".to_owned());
     }
+    if sink.accept_unconverted == Some(true) {
+        args.push("--accept-unconverted".to_owned());
+    }
     let mut environment = Vec::new();
     for (index, header) in sink.headers_from.iter().enumerate() {
         let variable = format!("SINK_HEADER_{index}");
@@ -148,6 +151,7 @@ fn postgres_container(postgres: &Postgres, connect_image: &str) -> Container {
         (postgres.keep_removed, "--keep-removed".to_owned()),
         (postgres.accept_incomplete, "--accept-incomplete".to_owned()),
         (postgres.upcast, "--upcast".to_owned()),
+        (postgres.accept_unconverted == Some(true), "--accept-unconverted".to_owned()),
     ];
     Container {
         image: Some(postgres.image.as_deref().unwrap_or(connect_image).to_owned()),

@@ -229,6 +229,7 @@ subscriptions:
       sink.service.scheme: {set: https, also: *service, effect: "https://a.", wrong: ftp}
       sink.mode: {set: Structured, effect: Structured, wrong: Plain}
       sink.upcast: {set: true, effect: --upcast}
+      sink.acceptUnconverted: {set: true, also: {sink: {upcast: true}}, effect: --accept-unconverted}
       sink.batchMax: {set: 77, effect: "batch_max: 77", wrong: 0}
       sink.concurrency: {set: 77, effect: "concurrency: 77", wrong: 0}
       sink.timeout: {set: 7s, effect: "timeout_ms: 7000", wrong: 1h}
@@ -262,6 +263,7 @@ subscriptions:
       postgres.keepRemoved: {set: true, effect: --keep-removed}
       postgres.acceptIncomplete: {set: true, effect: --accept-incomplete}
       postgres.upcast: {set: true, effect: --upcast}
+      postgres.acceptUnconverted: {set: true, also: {postgres: {upcast: true}}, effect: --accept-unconverted}
       postgres.replicas: {set: 1, effect: '"replicas":1', wrong: 9}
       postgres.image: *image
       postgres.resources.requests: *requests

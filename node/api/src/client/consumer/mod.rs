@@ -61,6 +61,7 @@ pub struct Consumer {
     subscription: v1::SubscriptionRef,
     options: ConsumerOptions,
     upcast: bool,
+    accept_unconverted: bool,
     extend_for: Duration,
     waits_for_retries: bool,
     observe: Box<dyn FnMut(Progress) + Send>,
@@ -118,6 +119,7 @@ impl Client {
             subscription: subscription.into(),
             options: ConsumerOptions::default(),
             upcast: false,
+            accept_unconverted: false,
             extend_for: ConsumerOptions::EXTEND_FOR_DEFAULT,
             waits_for_retries: false,
             observe: Box::new(|_| {}),
@@ -133,10 +135,19 @@ impl Consumer {
         self
     }
 
-    /// Sets whether the store converts events to the current schema version of their type. Default: false.
+    /// Sets whether the store converts events to the current schema version of their type. It parks an event whose
+    /// upcast fails. Default: false.
     #[must_use]
     pub fn upcast(mut self, upcast: bool) -> Self {
         self.upcast = upcast;
+        self
+    }
+
+    /// Sets whether an event whose upcast fails is delivered in its older version, with `upcast_error`. Needs
+    /// [`Self::upcast`]. Default: false.
+    #[must_use]
+    pub fn accept_unconverted(mut self, accept: bool) -> Self {
+        self.accept_unconverted = accept;
         self
     }
 

@@ -147,6 +147,7 @@ where
             pull: true,
             extends_timeouts: true,
             upcast: self.consumer.upcast,
+            accept_unconverted: self.consumer.accept_unconverted,
             ..v1::OpenConsumer::default()
         };
         let mut opening = Box::pin(async move {

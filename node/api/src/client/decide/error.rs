@@ -14,7 +14,8 @@ pub enum FoldError {
     /// Events are removed or erased, and no usable snapshot includes them.
     #[error("{message}")]
     Incomplete { message: String },
-    /// An event has not reached the current schema version of its type.
+    /// An event stays below the current schema version of its type, because no step converts it. A step that fails is
+    /// a [`Self::Call`] with the reason `UPCAST_FAILED`.
     #[error("cannot upcast version {version} of {stream_id:?}: {message}")]
     Upcast { stream_id: String, version: u64, message: String },
     /// The function `evolve` has failed.

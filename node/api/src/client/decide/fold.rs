@@ -35,6 +35,7 @@ impl<S: Send + Sync + 'static> Fold<S> {
             codec: None,
             snapshot_every: None,
             upcast: false,
+            accept_unconverted: false,
             allowed: Allowed::default(),
             attempts: ATTEMPTS_DEFAULT,
         };
@@ -87,6 +88,12 @@ impl<S: Send + Sync + 'static> Fold<S> {
         self
     }
 
+    /// Also folds events that do not reach the current version, and saves no snapshot of them. Needs [`Self::upcast`].
+    pub fn accept_unconverted(mut self, accept: bool) -> Self {
+        self.erased.accept_unconverted = accept;
+        self
+    }
+
     /// Folds although events are removed.
     pub fn allow_removed(mut self, allow: bool) -> Self {
         self.erased.allowed.removed = allow;
@@ -120,6 +127,7 @@ pub(super) struct ErasedFold {
     pub codec: Option<StateCodec>,
     pub snapshot_every: Option<u64>,
     pub upcast: bool,
+    pub accept_unconverted: bool,
     pub allowed: Allowed,
     pub attempts: u32,
 }

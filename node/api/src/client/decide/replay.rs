@@ -72,6 +72,7 @@ impl Replay<'_> {
             stream_id: self.stream_id.to_owned(),
             from: Some(v1::ReadFrom { kind: Some(v1::read_from::Kind::At(version)) }),
             upcast,
+            accept_unconverted: self.fold.accept_unconverted,
             revisions_of: if upcast { saved.keys().cloned().collect() } else { Vec::new() },
             ..Default::default()
         };
@@ -99,6 +100,7 @@ impl Replay<'_> {
         while let Some(event) = read.first {
             if event.version >= next {
                 is_whole &= self.check_adjacent(next, event.version, allowed)? && !event.erased;
+                is_whole &= event.upcast_error.is_empty();
                 self.evolve(&mut *folded.state, &event, allowed)?;
                 next = event.version + 1;
                 events += 1;
@@ -153,7 +155,7 @@ impl Replay<'_> {
                 self.incomplete(&format!("the erased data of version {version}"), "allow_erased")
             );
         }
-        if !event.upcast_error.is_empty() {
+        if !event.upcast_error.is_empty() && !self.fold.accept_unconverted {
             let message = event.upcast_error.clone();
             return Err(FoldError::Upcast { stream_id: self.stream_id.into(), version, message });
         }

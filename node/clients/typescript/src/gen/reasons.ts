@@ -11,6 +11,8 @@ export const RETRY_HELPS = {
   NO_CAUSE: false,
   CAUSE_NOT_IN_STORE: false,
   NOT_AGGREGATABLE: false,
+  UPCAST_FAILED: false,
+  MIXED_SCHEMA_VERSIONS: false,
   EVENTS_REMOVED: false,
   SNAPSHOT_NOT_FOUND: false,
   SNAPSHOT_REQUIRED: false,

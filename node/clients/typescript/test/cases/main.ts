@@ -144,16 +144,17 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
       );
       return (applies && (await act())) || handled.push(events.map(({ version }) => version).join("+"));
     };
-    const options = { upcast: true, untilCaughtUp: true, extendForMs: extendForMs ? Number(extendForMs) : undefined };
+    const options = { ...conversion, untilCaughtUp: true, extendForMs: extendForMs ? Number(extendForMs) : undefined };
     if (inBatches) await store.consumeBatches(name, handle, options);
     else await store.consume(name, (event, delivery) => handle([event], [delivery]), options);
     return handled;
   };
+  const conversion = { upcast: true, acceptUnconverted: false };
   let checkpoint: string | undefined;
   const keyIds = new Set<string | undefined>();
   const changes = async (source: Client, acceptIncomplete = false) => {
     const words = [];
-    for await (const batch of source.changes(name, { checkpoint, upcast: true, acceptIncomplete })) {
+    for await (const batch of source.changes(name, { checkpoint, ...conversion, acceptIncomplete })) {
       for (const change of batch.changes)
         if (change.kind === "event") {
           keyIds.add(change.event.keyId);
@@ -196,7 +197,7 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
       tracer.startActiveSpan("request", async (span) =>
         (await roundTrip({})).traceparent.includes(span.spanContext().traceId),
       ),
-    read: async () => (await store.read(name, { upcast: true }).toArray()).map(({ version }) => version),
+    read: async () => (await store.read(name, conversion).toArray()).map(({ version }) => version),
     tick: async (count) => {
       for (let number = 0; number < Number(count); number++) {
         await setTimeout(3);
@@ -218,7 +219,7 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
     },
     follow: async () => {
       const versions = [];
-      for await (const it of store.follow({ stream: name, upcast: true, untilCaughtUp: true }))
+      for await (const it of store.follow({ stream: name, ...conversion, untilCaughtUp: true }))
         versions.push(it.version);
       return versions;
     },
@@ -244,6 +245,10 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
     encrypt: () => silently(store.raw.keys.encrypt({ rule: { streams: { case: "streamId", value: name } } })),
     erase: async (target) =>
       (await store[find({ stream: "eraseStream", key: "eraseKey" } as const, target)](name)).changed,
+    accept: () => {
+      conversion.acceptUnconverted = true;
+      return silently(Promise.resolve());
+    },
     "break-upcast": () => {
       const upcasts = [{ fromVersion: 1, transform: '{"data": event.data.missing}' }];
       return silently(store.raw.schemas.register({ eventType: name, version: 2, definition: { upcasts } }));
@@ -252,7 +257,7 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
       store.saveSnapshot(name, 1, value in BLANK_STATES ? find(BLANK_STATES, value) : [find(VALUES, value)]),
     "save-raw": (value) => store.saveSnapshot(name, 1, new RawJson(JSON.stringify([find(VALUES, value)]))),
     decide: (value, every) => decide(value, every),
-    upcast: (value, every) => decide(value, every, undefined, { upcast: true }),
+    upcast: (value, every) => decide(value, every, undefined, conversion),
     strict: (value, every) =>
       decide(value, every, undefined, { upcast: true, allowRemoved: false }).catch((error: unknown) =>
         error instanceof IncompleteHistoryError ? "incomplete" : error,

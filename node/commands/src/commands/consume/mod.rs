@@ -12,6 +12,7 @@ use tokio::sync::oneshot;
 
 use self::exec::Exec;
 use crate::arguments::time::duration;
+use crate::arguments::upcast::UpcastArgs;
 use crate::failure::Failure;
 use crate::output::events::{Shown, print};
 use crate::output::failures::Failures;
@@ -55,9 +56,8 @@ pub struct Consume {
     /// End when all existing events are handled, without waiting for those that are to be retried later.
     #[arg(long)]
     until_caught_up: bool,
-    /// Convert events to the current schema version of their type.
-    #[arg(long)]
-    upcast: bool,
+    #[command(flatten)]
+    conversion: UpcastArgs,
     /// How long a command may run beyond the subscription's ack timeout.
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = duration, requires = "exec")]
     extend_for: Duration,
@@ -89,7 +89,8 @@ impl Consume {
         let consumer = client
             .consumer(self.subscription.as_str())
             .options(options)
-            .upcast(self.upcast)
+            .upcast(self.conversion.upcast)
+            .accept_unconverted(self.conversion.accept_unconverted)
             .extend_for(self.extend_for)
             .observe(move |progress| match progress {
                 Progress::Opened(opened) => {

@@ -22,6 +22,7 @@ use tracing::Level;
 
 use crate::arguments::header::Header;
 use crate::arguments::time::duration;
+use crate::arguments::upcast::UpcastArgs;
 use crate::failure::Failure;
 use crate::output::{Output, logging};
 use crate::process::{consumer_name, termination_signal};
@@ -49,8 +50,9 @@ breaks, the request is sent once more at once: the sink may have closed an idle 
 Events of one key are sent one after the other. The attributes of a CloudEvent are id, source
 (reckon/STORE/STREAM), type, subject (the stream), time, datacontenttype, reckonposition,
 reckonversion, reckonattempt, partitionkey, correlationid and causationid. An erased event has no
-data, and the attribute reckonerased. A schema version above 1 is in reckonschemaversion, and the
-cause of a failed upcast in reckonupcasterror. The trace context of the append is in traceparent.
+data, and the attribute reckonerased. A schema version above 1 is in reckonschemaversion. With
+--upcast, reckonupcasterror says why an event has an older one. The trace context of the append is
+in traceparent.
 Spans and logs are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.
 
 For https the system's certificates are trusted, or those in SSL_CERT_FILE. Changes of the sink in
@@ -72,9 +74,8 @@ pub struct Sink {
     /// A header whose value is in an environment variable, for secrets. Can be repeated.
     #[arg(long = "header-env", value_name = "NAME=VARIABLE")]
     headers_env: Vec<Header>,
-    /// Convert events to the current schema version of their type.
-    #[arg(long)]
-    upcast: bool,
+    #[command(flatten)]
+    conversion: UpcastArgs,
     /// The address on which to serve /healthz and /metrics.
     #[arg(long, value_name = "ADDRESS:PORT", env = "RECKON_PROBE_LISTEN")]
     probe_listen: Option<SocketAddr>,
@@ -134,7 +135,8 @@ impl Sink {
                 drain_timeout: self.drain_timeout,
                 ..ConsumerOptions::default()
             })
-            .upcast(self.upcast)
+            .upcast(self.conversion.upcast)
+            .accept_unconverted(self.conversion.accept_unconverted)
             // Each request has its own timeout, and would continue after its handler is dropped.
             .extend_for(Duration::MAX)
             .observe(move |progress| log_progress(progress, &sink));

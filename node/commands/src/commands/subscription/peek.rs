@@ -12,6 +12,7 @@ use reckon_api::v1::{self, change_item, filter_term, selector};
 use super::SubscriptionArgs;
 use crate::arguments::read_from::From;
 use crate::arguments::time::Moment;
+use crate::arguments::upcast::UpcastArgs;
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::events::{self, Shown};
@@ -30,9 +31,8 @@ pub struct Peek {
     /// Print at most this many events.
     #[arg(long, value_name = "N", default_value_t = 10, value_parser = clap::value_parser!(u64).range(1..))]
     limit: u64,
-    /// Convert events to the current schema version of their type.
-    #[arg(long)]
-    upcast: bool,
+    #[command(flatten)]
+    conversion: UpcastArgs,
     /// Include the held events of deleted and truncated streams. Needs the right subscription/consume.
     #[arg(long)]
     held: bool,
@@ -65,6 +65,13 @@ impl Peek {
             // A follower would wait without end, for example for a missing master key.
             let next = tokio::time::timeout(client.options().deadline, following.try_next());
             let Ok(followed) = next.await else { return Err(self.explain_timeout(client).await) };
+            if let Err(error) = &followed
+                && let Some(position) = unconverted_position(error)
+                && next_unprocessed(position) > position
+            {
+                following = follow(Start::Position(next_unprocessed(position)));
+                continue;
+            }
             let followed = followed?;
             left_out = left_out.or(following.take_left_out());
             is_overtaken |= following.take_overtaken();
@@ -150,7 +157,8 @@ impl Peek {
     ) -> Result<v1::FollowChangesRequest, Failure> {
         let mut request = v1::FollowChangesRequest {
             subscription: Some(self.target.reference()),
-            upcast: self.upcast,
+            upcast: self.conversion.upcast,
+            accept_unconverted: self.conversion.accept_unconverted,
             accept_incomplete: true,
             ..Default::default()
         };
@@ -232,8 +240,15 @@ impl Peek {
             selector: definition.selector.clone().filter(|_| !has_pattern),
             filter: Some(v1::Filter { terms: kinds.into_iter().flatten().map(term).collect() }),
             include_system: has_pattern,
-            upcast: self.upcast,
+            upcast: self.conversion.upcast,
+            accept_unconverted: self.conversion.accept_unconverted,
             ..v1::FollowRequest::default()
         }
     }
+}
+
+/// The position of the event whose upcast has ended a call. That event may be parked already.
+fn unconverted_position(error: &reckon_api::client::Error) -> Option<u64> {
+    let is_upcast = error.reason() == Some(reckon_api::Reason::UpcastFailed);
+    error.value("position").filter(|_| is_upcast)?.parse().ok()
 }

@@ -9,6 +9,7 @@
 #![deny(clippy::disallowed_methods)]
 
 mod change;
+mod comparison;
 mod decimal;
 mod error;
 mod fold;
@@ -19,6 +20,7 @@ mod sum;
 #[cfg(test)]
 mod tests;
 
+pub use comparison::have_same_values;
 pub use decimal::{Decimal, Inexact};
 pub use error::{FieldProblem, Problem};
 pub use fold::Fold;
@@ -32,6 +34,11 @@ pub use sum::Sum;
 pub trait Aggregate: Clone + Send + 'static {
     /// Adds an event. After an error the aggregate is incomplete and must not be used.
     fn add_event(&mut self, event: &EventView<'_>) -> Result<(), Problem>;
+
+    /// The only field of the data that it reads. `None`: it reads all fields.
+    fn only_field(&self) -> Option<&str> {
+        None
+    }
 }
 
 /// Passes the fields of an event's data to `visit`. An event without data has no fields.

@@ -32,6 +32,10 @@ impl Sum {
 }
 
 impl Aggregate for Sum {
+    fn only_field(&self) -> Option<&str> {
+        Some(&self.field)
+    }
+
     fn add_event(&mut self, event: &EventView<'_>) -> Result<(), Problem> {
         with_fields(event, |fields| {
             let Some(field) = fields.iter().find(|field| field.name == self.field) else {

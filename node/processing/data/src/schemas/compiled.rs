@@ -1,6 +1,6 @@
 //! The compiled forms of definitions: the checks of one version, and the upcasts of an event type.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use prost::Message as _;
@@ -16,7 +16,7 @@ use super::json_schema::{self, JsonSchema};
 use super::meter::Budget;
 use super::revision;
 
-const UPCASTS: &str = "definition.upcasts";
+pub(super) const UPCASTS: &str = "definition.upcasts";
 
 /// The steps that convert events of one type to its current version.
 #[derive(Debug)]
@@ -26,6 +26,8 @@ pub struct Upcasts {
     pub revision: String,
     /// By the version that each step converts: the version of its result, and its transform.
     steps: BTreeMap<u32, (u32, Transform)>,
+    /// The versions that have a step, also one that does not compile.
+    sources: BTreeSet<u32>,
 }
 
 /// The JSON Schema and the rules of one version.
@@ -109,8 +111,12 @@ impl Upcasts {
                 Err(error) => failure = failure.or(Some(error)),
             }
         }
-        let mut upcasts =
-            Self { current: schema.current(), revision: String::new(), steps: BTreeMap::new() };
+        let mut upcasts = Self {
+            current: schema.current(),
+            revision: String::new(),
+            steps: BTreeMap::new(),
+            sources: texts.keys().copied().collect(),
+        };
         let mut steps = Vec::new();
         for (&from, text) in &texts {
             // A chain passes a version that is not registered only if that has a step, so it never ends there.
@@ -128,6 +134,11 @@ impl Upcasts {
     /// The step that converts a version, and the version of its result.
     pub fn step(&self, from: u32) -> Option<(u32, &Transform)> {
         self.steps.get(&from).map(|(to, transform)| (*to, transform))
+    }
+
+    /// Whether a step lies between two versions, so that their events have different forms.
+    pub fn has_step_between(&self, lower: u32, higher: u32) -> bool {
+        self.sources.range(lower..).next().is_some_and(|from| *from < higher)
     }
 
     fn add_step(&mut self, from: u32, to: u32, text: &str) -> Result<(), DefinitionError> {

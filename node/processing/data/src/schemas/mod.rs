@@ -25,5 +25,5 @@ pub use doubts::describe_doubts;
 pub use error::{DefinitionError, Violation};
 pub use json_schema::ignored_keywords;
 pub use registry::Registry;
-pub use steps::describe_shortened;
+pub use steps::check_older_steps;
 pub use validation::{Rejected, Validation};

@@ -97,7 +97,7 @@ impl Registry {
         }
         let (upcasts, failure) = Upcasts::compile(schema);
         if let Some(error) = failure {
-            tracing::warn!(event_type, %error, "an upcast step cannot be compiled and is not used");
+            tracing::warn!(event_type, %error, "an upcast step cannot be compiled, so its upcasts fail");
         }
         let bytes = upcasts.memory_bytes() + 2 * size_of_val(key.as_slice());
         Some(self.0.upcasts.write().insert(key, upcasts, bytes))

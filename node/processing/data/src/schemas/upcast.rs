@@ -1,12 +1,14 @@
 //! Converts events to the current schema version of their type, one step after the other. One event always gives one
 //! event. All functions can take long, and must run through `offload`.
 
+mod error;
 #[cfg(test)]
 mod tests;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+pub use error::{Unconverted, UpcastError};
 use reckon_api::snapshot_record::{ALL_TYPES, SnapshotRecord, of_all_types};
 use reckon_api::v1;
 use reckon_base::limits;
@@ -22,9 +24,6 @@ use serde_json::value::RawValue;
 
 use super::{Registry, Upcasts, revision};
 
-const CHANGED_BY_LINK: &str = "the transform of the link has changed the data or the type, or the version of its \
-                               source is unclear, and it has not set schema_version in the metadata";
-
 /// The fields in which a derived event always differs from its source.
 pub(super) const FIELDS_OF_COPY: [&str; 5] =
     ["stream_id", "version", "position", "epoch_us", "event_id"];
@@ -35,73 +34,120 @@ pub struct Upcaster {
     schemas: Schemas,
     registry: Registry,
     metrics: UpcastMetrics,
+    accepts_unconverted: bool,
+    /// The only types to convert, each with its last version. `None`: all types, to their current versions.
+    targets: Option<Arc<BTreeMap<String, u32>>>,
 }
 
 /// An event for a reader that has requested upcasts.
 #[derive(Debug)]
 pub struct Converted {
     pub event: RecordedEvent,
-    /// Why it does not have the current version. Contains no value of the event.
-    pub error: Option<String>,
+    /// Why it does not have the current version: no further step exists, or the reader accepts unconverted events.
+    pub error: Option<UpcastError>,
 }
 
-/// Why an event cannot be upcast. Contains no value of the event.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("the upcast from version {from_version} {error}")]
-pub struct UpcastError {
-    pub from_version: u32,
-    pub error: TransformError,
+/// The work of the upcasts of one page.
+#[derive(Debug, Default)]
+struct Work {
+    transforms: usize,
+    /// The steps of all expressions.
+    cost: u64,
 }
 
 impl Upcaster {
     pub const fn new(schemas: Schemas, registry: Registry, metrics: UpcastMetrics) -> Self {
-        Self { schemas, registry, metrics }
+        Self { schemas, registry, metrics, accepts_unconverted: false, targets: None }
     }
 
-    /// Upcasts a page. Also returns where the next page begins: if the events no longer fit into one, at the `number` of
-    /// the first remaining event, which is its version or position.
+    /// Sets whether an event whose upcast fails is returned in its older version.
+    #[must_use]
+    pub const fn accept_unconverted(mut self, accept: bool) -> Self {
+        self.accepts_unconverted = accept;
+        self
+    }
+
+    /// Converts only these types, each at most to this version.
+    #[must_use]
+    pub fn up_to(mut self, targets: BTreeMap<String, u32>) -> Self {
+        self.targets = Some(Arc::new(targets));
+        self
+    }
+
+    /// Upcasts a page like [`Self::upcast_first`]. Also returns where the next page begins: if events remain, at the
+    /// `number` of the first one, which is its version or position.
     pub fn upcast_page(
         &self,
         page: &Page,
         number: impl FnOnce(&RecordedEvent) -> u64,
-    ) -> (Vec<Converted>, Option<u64>) {
-        let events = self.upcast_first(&page.events);
+    ) -> Result<(Vec<Converted>, Option<u64>), Box<Unconverted>> {
+        let events = self.upcast_first(&page.events)?;
         let next = page.events.get(events.len()).map(number).or(page.next);
-        (events, next)
+        Ok((events, next))
     }
 
-    /// Upcasts the first events, as many as fit into a page and at least one. An event whose upcast fails is returned
-    /// unchanged.
-    pub fn upcast_first(&self, events: &[RecordedEvent]) -> Vec<Converted> {
+    /// Upcasts the first events, as many as fit into a page and at least one. The page ends before an event whose upcast
+    /// fails, so a reader fails only when it has all earlier events.
+    pub fn upcast_first(
+        &self,
+        events: &[RecordedEvent],
+    ) -> Result<Vec<Converted>, Box<Unconverted>> {
+        match self.upcast_until_failure(events) {
+            (page, Some(failure)) if page.is_empty() => Err(Box::new(self.report(failure))),
+            (page, _) => Ok(page),
+        }
+    }
+
+    /// Like [`Self::upcast_first`], and also returns the failure before which the page ends. The caller must
+    /// [report](Self::report) it.
+    pub fn upcast_until_failure(
+        &self,
+        events: &[RecordedEvent],
+    ) -> (Vec<Converted>, Option<Unconverted>) {
         let mut page = Vec::with_capacity(events.len());
-        let (mut bytes, mut transforms, mut cost) = (0, 0, 0);
+        let mut bytes = 0;
+        let mut work = Work::default();
         for stored in events {
-            let converted = match self.chain(stored) {
-                None => Converted { event: stored.clone(), error: None },
-                Some(_) if is_changed_by_link(stored) => {
-                    Converted { event: stored.clone(), error: Some(CHANGED_BY_LINK.to_owned()) }
+            let converted = match self.upcast(stored, &mut work) {
+                Ok(converted) => converted,
+                Err(failure) if self.accepts_unconverted => {
+                    let Unconverted { event, error } = self.report(*failure);
+                    Converted { event, error: Some(error) }
                 }
-                Some(chain) => {
-                    let step = |version| {
-                        transforms += 1;
-                        chain.step(version)
-                    };
-                    let result = self
-                        .metrics
-                        .time(|| upcast_metered(stored, chain.current, &mut cost, step));
-                    self.observe(stored, chain.current, result)
-                }
+                Err(failure) => return (page, Some(*failure)),
             };
-            bytes += converted.event.bytes() + converted.error.as_ref().map_or(0, String::len);
+            bytes += converted.event.bytes();
+            bytes += converted.error.as_ref().map_or(0, |error| error.to_string().len());
             page.push(converted);
             if bytes >= limits::UPCAST_PAGE_BYTES
-                || transforms >= limits::UPCAST_PAGE_TRANSFORMS
-                || cost >= limits::UPCAST_PAGE_STEPS
+                || work.transforms >= limits::UPCAST_PAGE_TRANSFORMS
+                || work.cost >= limits::UPCAST_PAGE_STEPS
             {
                 break;
             }
         }
-        page
+        (page, None)
+    }
+
+    /// Counts and logs a failure that reaches a reader.
+    pub fn report(&self, failure: Unconverted) -> Unconverted {
+        if self.metrics.count_failure() {
+            let Unconverted { event, error } = &failure;
+            let event_type = event.event().event_type;
+            tracing::warn!(event_type, position = event.position, %error, "an event cannot be upcast");
+        }
+        failure
+    }
+
+    /// Whether a type has a version above the first one. Does not block.
+    pub fn has_versions(&self, event_type: &str) -> bool {
+        self.schemas.get(event_type).is_some_and(|schema| schema.current() > 1)
+    }
+
+    /// Whether a step lies between two versions of a type.
+    pub fn has_step_between(&self, event_type: &str, lower: u32, higher: u32) -> bool {
+        let upcasts = self.registry.upcasts(&self.schemas, event_type);
+        upcasts.is_some_and(|upcasts| upcasts.has_step_between(lower, higher))
     }
 
     /// Returns one revision for each different event type.
@@ -130,47 +176,68 @@ impl Upcaster {
         SnapshotRecord { revisions: Some(revisions), ..SnapshotRecord::default() }.encode()
     }
 
-    /// The steps of the event's type. `None`: the event needs none.
-    fn chain(&self, stored: &RecordedEvent) -> Option<Arc<Upcasts>> {
-        let event = stored.event();
-        if stored.is_erased()
-            || event.schema_version >= self.schemas.get(event.event_type)?.current()
-        {
-            return None;
-        }
-        self.registry.upcasts(&self.schemas, event.event_type)
-    }
-
-    /// Counts the result of an upcast, and returns the event for the reader.
-    fn observe(
+    fn upcast(
         &self,
         stored: &RecordedEvent,
-        current: u32,
-        result: Result<Option<RecordedEvent>, UpcastError>,
-    ) -> Converted {
-        match result {
-            Ok(converted) => {
-                let converted = converted.inspect(|_| self.metrics.count_event());
-                let event = converted.unwrap_or_else(|| stored.clone());
-                Converted { error: missing_step(&event, current), event }
-            }
-            Err(error) => {
-                if self.metrics.count_failure() {
-                    let (event_type, position) = (stored.event().event_type, stored.position);
-                    tracing::warn!(event_type, position, %error, "an event is returned without its upcast");
-                }
-                Converted { event: stored.clone(), error: Some(error.to_string()) }
-            }
+        work: &mut Work,
+    ) -> Result<Converted, Box<Unconverted>> {
+        let Some((chain, target)) = self.chain(stored) else {
+            return Ok(Converted { event: stored.clone(), error: None });
+        };
+        let converted = self.metrics.time(|| convert_metered(stored, &chain, target, work))?;
+        if converted.event.event().schema_version > stored.event().schema_version {
+            self.metrics.count_event();
         }
+        Ok(converted)
+    }
+
+    /// The steps of the event's type, and the version to reach. `None`: the event needs no step.
+    fn chain(&self, stored: &RecordedEvent) -> Option<(Arc<Upcasts>, u32)> {
+        let event = stored.event();
+        let mut target = self.schemas.get(event.event_type)?.current();
+        if let Some(targets) = &self.targets {
+            target = target.min(*targets.get(event.event_type)?);
+        }
+        if stored.is_erased() || event.schema_version >= target {
+            return None;
+        }
+        Some((self.registry.upcasts(&self.schemas, event.event_type)?, target))
     }
 }
 
-/// Names the missing step if a successful upcast has ended below the current version.
-pub fn missing_step(converted: &RecordedEvent, current: u32) -> Option<String> {
-    let version = converted.event().schema_version;
-    (version < current).then(|| {
-        format!("no upcast from version {version} is registered; the current version is {current}")
-    })
+/// Converts one event to the current version, as a read does.
+pub fn convert(stored: &RecordedEvent, chain: &Upcasts) -> Result<Converted, Box<Unconverted>> {
+    convert_metered(stored, chain, chain.current, &mut Work::default())
+}
+
+/// An event may stay below `target` only if no step lies ahead of it: otherwise it has another form than newer events.
+fn convert_metered(
+    stored: &RecordedEvent,
+    chain: &Upcasts,
+    target: u32,
+    work: &mut Work,
+) -> Result<Converted, Box<Unconverted>> {
+    let fail = |event: &RecordedEvent, error| Box::new(Unconverted { event: event.clone(), error });
+    let first_version = stored.event().schema_version;
+    let mut converted = None;
+    if chain.has_step_between(first_version, target) {
+        if is_changed_by_link(stored) {
+            return Err(fail(stored, UpcastError::ChangedByLink { from_version: first_version }));
+        }
+        let step = |version| {
+            work.transforms += 1;
+            chain.step(version)
+        };
+        converted = apply_steps(stored, target, &mut work.cost, step)
+            .map_err(|error| fail(stored, error))?;
+    }
+    let event = converted.unwrap_or_else(|| stored.clone());
+    let from_version = event.event().schema_version;
+    let missing = UpcastError::MissingStep { from_version, current: chain.current };
+    if chain.has_step_between(from_version, target) {
+        return Err(fail(&event, missing));
+    }
+    Ok(Converted { event, error: (from_version < target).then_some(missing) })
 }
 
 /// Whether the data may no longer have the form of its version, because the transform of a link has changed it.
@@ -181,17 +248,8 @@ fn is_changed_by_link(event: &RecordedEvent) -> bool {
 }
 
 /// Applies steps until the event has the version `current`, or `step` has none for its version. A step has the version
-/// of its result. `None`: the event is unchanged.
-pub fn upcast_event<'t>(
-    stored: &RecordedEvent,
-    current: u32,
-    step: impl FnMut(u32) -> Option<(u32, &'t Transform)>,
-) -> Result<Option<RecordedEvent>, UpcastError> {
-    upcast_metered(stored, current, &mut 0, step)
-}
-
-/// Like [`upcast_event`], and adds the steps of its expressions to `cost`.
-fn upcast_metered<'t>(
+/// of its result. Adds the steps of their expressions to `cost`. `None`: the event is unchanged.
+fn apply_steps<'t>(
     stored: &RecordedEvent,
     current: u32,
     cost: &mut u64,
@@ -209,19 +267,18 @@ fn upcast_metered<'t>(
         && let Some(hinted) = hinted_version(view.metadata, view.metadata_content_type)
         && (2..=current).contains(&hinted)
     {
-        let why = format!("the version in the metadata is no whole number, and may mean {hinted}");
-        return Err(UpcastError { from_version, error: TransformError::Failed(why) });
+        return Err(UpcastError::UnclearVersion { hinted });
     }
     while from_version < current {
         let Some((to_version, transform)) = step(from_version) else { break };
         if *cost - cost_before >= steps_max {
-            return Err(UpcastError {
+            return Err(UpcastError::Step {
                 from_version,
                 error: TransformError::TooCostly { steps_max },
             });
         }
         let next = apply_step(converted.as_ref().unwrap_or(stored), transform, to_version, cost);
-        converted = Some(next.map_err(|error| UpcastError { from_version, error })?);
+        converted = Some(next.map_err(|error| UpcastError::Step { from_version, error })?);
         from_version = to_version;
     }
     Ok(converted)

@@ -31,6 +31,7 @@ mod status;
 #[cfg(test)]
 mod tests;
 mod timers;
+mod withhold;
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap, HashMap};

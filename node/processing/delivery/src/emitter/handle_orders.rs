@@ -39,6 +39,9 @@ impl Emitter {
             }
             Order::Demand(id, demand) => self.dispatch.demand(id, |now| apply_demand(now, &demand)),
             Order::Settle(id, settle) => self.settle(id, settle),
+            Order::Withhold { consumer, deliveries, park_reason } => {
+                self.withhold(consumer, &deliveries, park_reason.as_deref());
+            }
             Order::AckUpto { position, answer } => {
                 let read_to = self.dispatch.read_to();
                 self.dispatch.ack_everything_upto(position, self.now_ms());
@@ -121,6 +124,17 @@ impl Emitter {
             // As in KurrentDB, the order of retries and new events follows that of the settlements.
             self.send_deliveries();
         }
+    }
+
+    fn withhold(&mut self, consumer: ConsumerId, deliveries: &[u64], park_reason: Option<&str>) {
+        let now_ms = self.now_ms();
+        for &delivery in deliveries {
+            self.dispatch.withhold(consumer, delivery, park_reason, now_ms);
+        }
+        if let Some(channel) = self.channels.get_mut(&consumer) {
+            channel.caught_up_sent = false;
+        }
+        self.send(consumer, Sent::Withheld);
     }
 
     /// Updates the emitter to the current replicated state of the subscription.

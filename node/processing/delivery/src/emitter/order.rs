@@ -25,6 +25,13 @@ pub enum Order {
     Leave(ConsumerId),
     Demand(ConsumerId, v1::Demand),
     Settle(ConsumerId, v1::Settle),
+    /// These deliveries were not sent to the consumer. With a reason, their events cannot be sent to it. The answer is
+    /// [`Sent::Withheld`].
+    Withhold {
+        consumer: ConsumerId,
+        deliveries: Vec<u64>,
+        park_reason: Option<String>,
+    },
     /// All events up to the position, inclusive, are processed.
     AckUpto {
         position: u64,
@@ -68,6 +75,8 @@ pub enum Sent {
     },
     /// The definition after an update.
     Definition(Box<v1::SubscriptionDefinition>),
+    /// The later messages reflect an [`Order::Withhold`].
+    Withheld,
     /// The last message.
     End(Interrupted),
 }

@@ -17,7 +17,7 @@ const EVENTS: Definition = Definition::counter(
 const FAILURES: Definition = Definition::counter(
     "reckon_upcast_failures_total",
     &[],
-    "Events that were returned as they are stored, because a step of their upcast failed",
+    "Failed upcasts. Each has ended a call or parked an event, unless the reader accepts unconverted events",
 );
 const DURATION: Definition = Definition::histogram(
     "reckon_upcast_duration_seconds",

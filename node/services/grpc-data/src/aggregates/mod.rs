@@ -5,6 +5,7 @@ mod selection;
 mod snapshot;
 #[cfg(test)]
 mod tests;
+mod versions;
 
 use std::sync::Arc;
 
@@ -25,6 +26,7 @@ use run::Run;
 use selection::Selection;
 use snapshot::FromSnapshot;
 use tonic::{Request, Status};
+use versions::SeenVersions;
 
 /// The aggregation service of one node.
 #[derive(Debug, Clone)]
@@ -148,19 +150,31 @@ impl AggregatesService {
     ) -> Result<(A, v1::CoveredEvents), Status> {
         let consistency = events.as_ref().and_then(|events| events.consistency);
         let is_upcast = events.as_ref().is_some_and(|events| events.upcast);
+        let accepts = events.as_ref().is_some_and(|events| events.accept_unconverted);
         let selection =
             Selection::of_request(events, direction, from_snapshot, &self.admission).await?;
         let observed = self.admission.observe_read(kind, consistency.as_ref());
         let aggregated = async {
             let _running = self.running.enter()?;
             let (_slot, member) = self.admission.admit_read(consistency, deadline.next()).await?;
-            let admitted = self.upcasts.admit(is_upcast, &member, deadline.next()).await?;
+            let admitted = self
+                .upcasts
+                .admit(is_upcast, is_upcast && accepts, &member, deadline.next())
+                .await?;
             let upcaster = admitted.as_ref().map(Upcasting::current);
             let of_fold = upcaster.as_ref().filter(|_| matches!(kind, ReadKind::Aggregate));
             let snapshot_metadata = of_fold.map_or_default(Upcaster::snapshot_metadata);
-            let run =
-                Run { member: &member, metrics: self.admission.metrics(), deadline, upcaster };
+            // Statistics describe the stored forms, and combine no values.
+            let checks_versions = !is_upcast && !accepts && !matches!(kind, ReadKind::Statistics);
+            let versions =
+                checks_versions.then(|| SeenVersions::new(self.upcasts.upcaster(&member)));
+            let metrics = self.admission.metrics();
+            let run = Run { member: &member, metrics, deadline, upcaster, versions };
             let (aggregate, covered) = run.aggregate(selection, start).await?;
+            if accepts && covered.upcast_failures.is_some() {
+                // A snapshot with revisions would hide the unconverted events from later folds.
+                return Ok((aggregate, covered));
+            }
             Ok((aggregate, v1::CoveredEvents { snapshot_metadata, ..covered }))
         };
         let aggregated = aggregated.await;

@@ -16,6 +16,7 @@ use tonic::Status;
 
 use super::selection::{Events, Selection};
 use super::snapshot::FoldStart;
+use super::versions::SeenVersions;
 
 /// An aggregation for one request.
 #[derive(Debug)]
@@ -25,6 +26,8 @@ pub(super) struct Run<'a> {
     pub deadline: StepDeadline,
     /// `None`: events are aggregated as they are stored.
     pub upcaster: Option<Upcaster>,
+    /// Empty. `None`: schema versions are not compared.
+    pub versions: Option<SeenVersions>,
 }
 
 /// The result of the events that were read so far.
@@ -34,6 +37,7 @@ struct Partial<A> {
     covered: v1::CoveredEvents,
     /// The streams of the events. `None`: there is only one.
     streams: Option<StreamSet>,
+    versions: Option<SeenVersions>,
     direction: Direction,
 }
 
@@ -72,11 +76,16 @@ impl Run<'_> {
                     ..v1::CoveredEvents::default()
                 },
                 streams: events.streams(),
+                versions: self.versions.clone(),
                 direction: selection.direction,
             };
-            let (partial, outcome) = self.aggregate_pages(&events, partial).await?;
+            let (mut partial, mut outcome) = self.aggregate_pages(&events, partial).await?;
+            partial.covered.filter_failures = events.take_filter_failures();
+            if let Some(seen) = partial.versions.take().filter(|_| outcome.is_ok()) {
+                let field = partial.aggregate.only_field().map(Arc::from);
+                outcome = self.check_versions(&events, seen, field).await;
+            }
             self.metrics.aggregates().count_events(partial.covered.events);
-            let all_events = Arc::clone(&events);
             let checked = self.look(move |reader| {
                 let gap = events.gap(reader).map_err(wire::read_failed);
                 let are_complete = events.are_complete(reader, partial.streams.as_ref());
@@ -87,7 +96,6 @@ impl Run<'_> {
                 let gap = gap?;
                 selection.check_gap(gap)?;
                 (partial.covered.removed, partial.covered.doubt) = (gap.removed, gap.doubt);
-                partial.covered.filter_failures = all_events.take_filter_failures();
                 // Without removals, an error cannot be their consequence.
                 return outcome.map(|()| (partial.aggregate, partial.covered));
             }
@@ -138,7 +146,7 @@ impl Run<'_> {
     }
 
     /// Pauses while memory is critical, at most until the deadline.
-    async fn pause_for_memory(&self) -> Result<(), Status> {
+    pub async fn pause_for_memory(&self) -> Result<(), Status> {
         let pause = self.member.intake().memory().pause_read();
         tokio::time::timeout_at(self.deadline.next(), pause).await.map_err(|_elapsed| {
             Reason::DeadlineExceeded.plain(
@@ -159,7 +167,8 @@ impl Run<'_> {
             let Some(upcaster) = upcaster else {
                 return Ok((page, Lacks { erased, not_upcast: None }));
             };
-            let (converted, next) = upcaster.upcast_page(&page, |event| events.number(event));
+            let upcast = upcaster.upcast_page(&page, |event| events.number(event));
+            let (converted, next) = upcast.map_err(|failure| wire::upcast_failed(&failure))?;
             let lacks = Lacks { erased, not_upcast: upcast_failures(&converted) };
             Ok((Page { events: converted.into_iter().map(|it| it.event).collect(), next }, lacks))
         })
@@ -167,7 +176,7 @@ impl Run<'_> {
     }
 
     /// Runs work on another thread, at most until the deadline.
-    async fn look<T, F>(&self, work: F) -> Result<T, Status>
+    pub async fn look<T, F>(&self, work: F) -> Result<T, Status>
     where
         F: FnOnce(&StateReader) -> T + Send + 'static,
         T: Send + 'static,
@@ -181,7 +190,7 @@ fn upcast_failures(page: &[Converted]) -> Option<v1::UpcastFailures> {
     let mut failed = page.iter().filter_map(|it| Some((it.event.position, it.error.as_ref()?)));
     let (first_position, error) = failed.next()?;
     let events = 1 + failed.count() as u64;
-    Some(v1::UpcastFailures { events, first_position, first_error: error.clone() })
+    Some(v1::UpcastFailures { events, first_position, first_error: error.to_string() })
 }
 
 impl<A: Aggregate> Partial<A> {
@@ -198,8 +207,12 @@ impl<A: Aggregate> Partial<A> {
             if let Some(streams) = &mut self.streams {
                 streams.add(recorded.stream_id());
             }
+            let event = recorded.event();
+            if let Some(versions) = &mut self.versions {
+                versions.add(&event);
+            }
             self.aggregate
-                .add_event(&recorded.event())
+                .add_event(&event)
                 .map_err(|problem| wire::not_aggregatable(&problem, recorded))?;
         }
         let (Some(first), Some(last)) = (events.first(), events.last()) else { return Ok(()) };

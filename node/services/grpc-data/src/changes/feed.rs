@@ -36,6 +36,8 @@ pub struct Feed {
     removals: VecDeque<v1::Removal>,
     /// While the checkpoint lacks removals: the last stream that was examined.
     examined: Option<String>,
+    /// The failed upcast that ends the call after the current batch.
+    failure: Option<Status>,
 }
 
 impl Feed {
@@ -81,6 +83,7 @@ impl Feed {
             events: Vec::new(),
             removals: VecDeque::new(),
             examined: None,
+            failure: None,
         };
         let first = feed.finish(Vec::new())?;
         Ok((feed, first))
@@ -99,7 +102,14 @@ impl Feed {
     }
 
     pub fn next_batch(&mut self) -> Result<v1::ChangeBatch, Status> {
+        if let Some(failure) = self.failure.take() {
+            return Err(failure);
+        }
         let changes = self.read(&self.member.reader()).map_err(wire::read_failed)?;
+        let has_event = matches!(changes.last(), Some(Kind::Event(_)));
+        if let Some(failure) = self.failure.take_if(|_| !has_event) {
+            return Err(failure);
+        }
         self.finish(changes)
     }
 
@@ -157,17 +167,30 @@ impl Feed {
     }
 
     fn convert_events(&mut self) -> Vec<v1::Event> {
-        let converted: Vec<_> = match self.upcasts.as_ref().filter(|_| !self.events.is_empty()) {
-            Some(upcasts) => upcasts
-                .current()
-                .upcast_first(&self.events)
-                .into_iter()
-                .map(upcast_message)
-                .collect(),
-            None => self.events.iter().map(wire::event).collect(),
+        let Some(upcasts) = self.upcasts.as_ref().filter(|_| !self.events.is_empty()) else {
+            return self.events.drain(..).map(|event| wire::event(&event)).collect();
         };
+        let upcaster = upcasts.current();
+        let (mut converted, failure) = upcaster.upcast_until_failure(&self.events);
         self.events.drain(..converted.len());
-        converted
+        if let Some(failure) = failure {
+            // The events of an atomic append have one time, and the reader must not save a part of them.
+            while converted.pop_if(|it| it.event.epoch_us == failure.event.epoch_us).is_some() {}
+            if let Some(last) = converted.last() {
+                self.end_after(last.event.position);
+            }
+            self.failure = Some(wire::upcast_failed(&upcaster.report(failure)));
+        }
+        converted.into_iter().map(upcast_message).collect()
+    }
+
+    /// Moves the checkpoint back to the end of an atomic append, and drops the later changes.
+    fn end_after(&mut self, position: u64) {
+        self.events.clear();
+        self.removals.retain(|removal| removal.position < position);
+        self.checkpoint.next_position = position + 1;
+        self.checkpoint.lacks_removals = false;
+        self.is_between_appends = true;
     }
 
     fn finish(&mut self, changes: Vec<Kind>) -> Result<v1::ChangeBatch, Status> {

@@ -42,7 +42,10 @@ impl ChangesService {
         let member = self.admission.open_store()?;
         let stalls = StallGuard::admit(&member, None, deadline).await?;
         catch_up(&member, deadline).await?;
-        let upcasts = self.upcasts.admit(request.upcast, &member, deadline).await?;
+        let upcasts = self
+            .upcasts
+            .admit(request.upcast, request.accept_unconverted, &member, deadline)
+            .await?;
         let found = find(&member.reader(), request.subscription.as_ref())?;
         let (reading, state) = (Arc::clone(&member), Arc::clone(&found.state));
         let (_time, copy_id) = (self.admission.node().environment().new_id)().as_u64_pair();

@@ -3,7 +3,7 @@
 use prost::Message as _;
 use reckon_api::v1;
 use reckon_data::schemas::{
-    Registry, check_new_definition, describe_doubts, describe_shortened, ignored_keywords,
+    Registry, check_new_definition, check_older_steps, describe_doubts, ignored_keywords,
     normalise_definition,
 };
 use reckon_engine::engine::schemas::{SchemaCommand, SchemaOutcome, Schemas};
@@ -26,11 +26,8 @@ impl SchemasService {
         let schemas = schemas_of(&leading.member)?;
         let (event_type, version) = (request.event_type.clone(), request.version);
         let checking = self.preparer.registry().run(leading.member.offload(), move |registry| {
-            let before =
-                schemas.get(&request.event_type).filter(|it| it.current() < version).cloned();
             let (command, definition) = check_registration(registry, schemas, request)?;
-            let mut notices = describe_shortened(&before.unwrap_or_default(), &definition);
-            notices.extend(describe_doubts(&definition));
+            let notices = describe_doubts(&definition);
             Ok::<_, Status>((
                 command,
                 ignored_keywords(&definition.json_schema),
@@ -125,12 +122,14 @@ fn check_registration(
         definition: definition.encode_to_vec().into(),
         enforcement: (enforcement != 0).then(|| wire::enforcement(enforcement)).transpose()?,
     };
+    let before = schemas.get(&event_type).cloned().unwrap_or_default();
     let outcome =
         schemas.apply(command.clone(), 0).map_err(|refusal| wire::schema_refusal(&refusal))?;
     if matches!(outcome, SchemaOutcome::Registered { created: true, .. }) {
         registry
             .compile(wire::require_type(&schemas, &event_type)?)
             .and_then(|()| check_new_definition(&definition))
+            .and_then(|()| check_older_steps(&before, &definition))
             .map_err(wire::definition_refusal)?;
     }
     Ok((command, definition))

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use reckon_api::v1;
-use reckon_data::schemas::upcast::{UpcastError, missing_step, upcast_event};
+use reckon_data::schemas::upcast::{Converted, UpcastError, convert};
 use reckon_data::schemas::{Registry, Violation, unstored_event};
 use reckon_engine::engine::schemas::Schemas;
 use reckon_requests::wire::schema::{example_record, require_type};
@@ -33,23 +33,27 @@ pub(super) fn upcast(
     let event = record.events().next().expect("a record has an event");
     let given = unstored_event(record.stream_id(), &event);
     let upcasts = registry.upcasts(schemas, event.event_type);
-    let result = upcasts.as_ref().map_or(Ok(None), |upcasts| {
-        upcast_event(&given, upcasts.current, |from| upcasts.step(from))
-    });
-    let (converted, failure) = match result {
-        Ok(converted) => (converted.unwrap_or(given), String::new()),
-        Err(UpcastError { from_version, error }) => {
-            (given, format!("the step from version {from_version} {error}"))
+    let mut failure = String::new();
+    let mut result = Converted { event: given, error: None };
+    match upcasts.map(|upcasts| convert(&result.event, &upcasts)) {
+        None => {}
+        Some(Ok(converted)) => result = converted,
+        Some(Err(unconverted)) => {
+            failure = match unconverted.error {
+                UpcastError::Step { from_version, error } => {
+                    format!("the step from version {from_version} {error}")
+                }
+                other => other.to_string(),
+            };
         }
-    };
-    let chain = upcasts.filter(|_| failure.is_empty());
-    let incomplete = chain.and_then(|chain| missing_step(&converted, chain.current));
+    }
+    let Converted { event: converted, error: incomplete } = result;
     let view = converted.event();
     Ok(v1::UpcastEventResponse {
         data: Bytes::copy_from_slice(view.data),
         metadata: Bytes::copy_from_slice(view.metadata),
         schema_version: view.schema_version,
         failure,
-        incomplete: incomplete.unwrap_or_default(),
+        incomplete: incomplete.map_or_default(|error| error.to_string()),
     })
 }

@@ -85,7 +85,8 @@ impl StreamsService {
         let observed = self.admission.observe_read(ReadKind::Stream, request.consistency.as_ref());
         let fresh = self.admission.admit_read(request.consistency, deadline).await;
         let (observed, (slot, member)) = continue_read(observed, fresh)?;
-        let admitted = self.upcasts.admit(request.upcast, &member, deadline).await;
+        let admitted =
+            self.upcasts.admit(request.upcast, request.accept_unconverted, &member, deadline).await;
         let (observed, admitted) = continue_read(observed, admitted)?;
         let upcaster = admitted.as_ref().map(Upcasting::current);
         let convert = Arc::new(page_converter::<E>(upcaster.clone(), ReadScope::Stream));
@@ -109,7 +110,7 @@ impl StreamsService {
                 part.page_bytes_max = paging.bytes_max;
                 let mut first =
                     first_page(part.begin(reader, start)?, limit, |from, events_max| {
-                        part.page(reader, from, events_max).map(&*convert_first)
+                        part.page(reader, from, events_max).and_then(&*convert_first)
                     });
                 if let (Ok(first), Some(upcaster)) = (&mut first, &upcaster) {
                     let of_events = first.revisions.iter().map(|it| &it.event_type);
@@ -133,7 +134,7 @@ impl StreamsService {
             limit,
             filter: None,
             read: move |reader: &_, from, events_max| {
-                part.page(reader, from, events_max).map(&*convert)
+                part.page(reader, from, events_max).and_then(&*convert)
             },
         };
         Ok(OpenedRead { slot, observed, header, first, pages })
@@ -177,7 +178,8 @@ impl StreamsService {
         let observed = self.admission.observe_read(ReadKind::All, request.consistency.as_ref());
         let fresh = self.admission.admit_read(request.consistency, deadline).await;
         let (observed, (slot, member)) = continue_read(observed, fresh)?;
-        let admitted = self.upcasts.admit(request.upcast, &member, deadline).await;
+        let admitted =
+            self.upcasts.admit(request.upcast, request.accept_unconverted, &member, deadline).await;
         let (observed, admitted) = continue_read(observed, admitted)?;
         let upcaster = admitted.as_ref().map(Upcasting::current);
         let convert = page_converter::<E>(upcaster, ReadScope::All);
@@ -240,14 +242,14 @@ struct WatchedRead<C> {
     convert: C,
 }
 
-impl<E: EventForm, C: Fn(Page) -> SentPage<E>> WatchedRead<C> {
+impl<E: EventForm, C: Fn(Page) -> Result<SentPage<E>, Status>> WatchedRead<C> {
     fn page(
         &self,
         reader: &StateReader,
         from: u64,
         events_max: usize,
     ) -> Result<SentPage<E>, Status> {
-        self.scan.page(&self.gaps.watch(reader), from, events_max).map(&self.convert)
+        self.scan.page(&self.gaps.watch(reader), from, events_max).and_then(&self.convert)
     }
 
     /// Adds the gap to a page that was just read from a position. `None`: it is the first page.
@@ -287,26 +289,27 @@ enum ReadScope {
 fn page_converter<E: EventForm>(
     upcaster: Option<Upcaster>,
     scope: ReadScope,
-) -> impl Fn(Page) -> SentPage<E> + Send + Sync + 'static {
+) -> impl Fn(Page) -> Result<SentPage<E>, Status> + Send + Sync + 'static {
     move |page| match &upcaster {
         Some(upcaster) => {
-            let (events, next) = upcaster.upcast_page(&page, |event| match scope {
+            let upcast = upcaster.upcast_page(&page, |event| match scope {
                 ReadScope::Stream => event.version,
                 ReadScope::All => event.position,
             });
+            let (events, next) = upcast.map_err(|failure| wire::upcast_failed(&failure))?;
             let types = events.iter().map(|it| it.event.event().event_type);
             let revisions = match scope {
                 ReadScope::Stream => upcaster.revisions(types.collect()),
                 ReadScope::All => Vec::new(),
             };
-            SentPage {
+            Ok(SentPage {
                 events: events.into_iter().map(upcast_message).map(E::from).collect(),
                 next,
                 gap: Gap::default(),
                 revisions,
-            }
+            })
         }
-        None => page.into(),
+        None => Ok(page.into()),
     }
 }
 

@@ -3,7 +3,6 @@
 
 use std::sync::Arc;
 
-use futures::stream::BoxStream;
 use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 use reckon_api::{Reason, v1};
 use reckon_base::task;
@@ -17,7 +16,7 @@ use reckon_requests::forward::{Leader, Route, deadline_exceeded};
 use reckon_requests::guard::Permit;
 use reckon_requests::refusals::IntoStatus as _;
 use reckon_requests::silence::with_repetitions;
-use reckon_requests::upcast::{Upcasting, upcast_message};
+use reckon_requests::upcast::Upcasting;
 use reckon_requests::{forward, level, wire};
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
@@ -27,6 +26,7 @@ use v1::consume_request::Message as FromConsumer;
 use v1::consume_response::Message as ToConsumer;
 
 use super::SubscriptionsService;
+use super::converter::DeliveryConverter;
 use super::definitions::find;
 use super::lease::{ConsumerLease, Messages};
 use super::on_leader::{Leading, client};
@@ -82,7 +82,10 @@ impl SubscriptionsService {
         let member = self.admission.open_store()?;
         let stalls = StallGuard::admit(&member, None, arrival.deadline).await?;
         // Checked before forwarding, because a leader of an older version would ignore the field.
-        let upcasts = self.upcasts.admit(open.upcast, &member, arrival.deadline).await?;
+        let upcasts = self
+            .upcasts
+            .admit(open.upcast, open.accept_unconverted, &member, arrival.deadline)
+            .await?;
         if open.pending_max > 0 {
             level::require_confirmed(&member, FeatureLevel::SEALED_KEYS, arrival.deadline).await?;
         }
@@ -222,12 +225,11 @@ fn serve(
 ) -> Pages<v1::ConsumeResponse> {
     let Attached { id, messages, .. } = attached;
     let (fail, failed) = oneshot::channel();
-    task::spawn(send_to_emitter(requests, emitter, id, fail));
+    task::spawn(send_to_emitter(requests, emitter.clone(), id, fail));
     let opened = stream::once(async { Ok(wrap(ToConsumer::Opened(opened))) });
-    let messages = UnboundedReceiverStream::new(messages);
     let sent = match upcasts {
-        Some(upcasts) => messages.flat_map(move |sent| upcast_deliveries(&upcasts, sent)).boxed(),
-        None => messages.map(response).boxed(),
+        Some(upcasts) => DeliveryConverter::new(upcasts, emitter, id, messages).answers().boxed(),
+        None => UnboundedReceiverStream::new(messages).map(response).boxed(),
     };
     // An invalid request ends the call with its reason, even if no other message is sent.
     let failed = stream::once(failed).filter_map(|failed| async { failed.ok().map(Err) });
@@ -235,9 +237,9 @@ fn serve(
     with_repetitions(hold_slot(slot, answers))
 }
 
-type Answer = Result<v1::ConsumeResponse, Status>;
+pub(super) type Answer = Result<v1::ConsumeResponse, Status>;
 
-fn response(sent: Sent) -> Answer {
+pub(super) fn response(sent: Sent) -> Answer {
     Ok(wrap(match sent {
         Sent::Deliveries(all) => {
             let deliveries = all.iter().map(|it| delivery(it, wire::event(&it.event))).collect();
@@ -252,29 +254,9 @@ fn response(sent: Sent) -> Answer {
             let message = Some(ToConsumer::Deliveries(v1::Deliveries::default()));
             return Ok(v1::ConsumeResponse { message, definition: Some(*definition) });
         }
+        Sent::Withheld => ToConsumer::Deliveries(v1::Deliveries::default()),
         Sent::End(why) => return Err(why.into_status()),
     }))
-}
-
-/// Upcasts the events of a message. They can need several messages afterwards.
-fn upcast_deliveries(upcasts: &Upcasting, sent: Sent) -> BoxStream<'static, Answer> {
-    match sent {
-        Sent::Deliveries(all) => stream::unfold((upcasts.clone(), all), upcast_next).boxed(),
-        other => stream::iter([response(other)]).boxed(),
-    }
-}
-
-type Unsent = (Upcasting, Vec<Delivery<RecordedEvent>>);
-
-async fn upcast_next((upcasts, mut unsent): Unsent) -> Option<(Answer, Unsent)> {
-    if unsent.is_empty() {
-        return None;
-    }
-    let events = unsent.iter().map(|delivery| delivery.event.clone()).collect();
-    let converted = upcasts.convert_first(events).await;
-    let pairs = unsent.drain(..converted.len()).zip(converted);
-    let deliveries = pairs.map(|(it, event)| delivery(&it, upcast_message(event))).collect();
-    Some((Ok(wrap(ToConsumer::Deliveries(v1::Deliveries { deliveries }))), (upcasts, unsent)))
 }
 
 /// Returns the answers, and keeps the slot until they end.
@@ -352,7 +334,7 @@ async fn send_to_emitter(
     let _ = emitter.tell(last).await;
 }
 
-fn delivery(delivery: &Delivery<RecordedEvent>, event: v1::Event) -> v1::Delivery {
+pub(super) fn delivery(delivery: &Delivery<RecordedEvent>, event: v1::Event) -> v1::Delivery {
     let is_stream = *delivery.key == *delivery.event.stream_id();
     v1::Delivery {
         event: Some(event),
@@ -409,6 +391,6 @@ fn leader_status(status: &Status) -> Status {
     Status::with_details(status.code(), status.message(), details)
 }
 
-fn wrap(message: ToConsumer) -> v1::ConsumeResponse {
+pub(super) fn wrap(message: ToConsumer) -> v1::ConsumeResponse {
     v1::ConsumeResponse { message: Some(message), definition: None }
 }

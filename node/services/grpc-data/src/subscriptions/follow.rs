@@ -70,7 +70,10 @@ impl SubscriptionsService {
         let stalls = StallGuard::admit(&member, request.consistency, deadline).await?;
         consistency::ensure(&member, request.consistency, deadline).await?;
         admission::check_activated(&member)?;
-        let upcasts = self.upcasts.admit(request.upcast, &member, deadline).await?;
+        let upcasts = self
+            .upcasts
+            .admit(request.upcast, request.accept_unconverted, &member, deadline)
+            .await?;
 
         // Register before the first read, so that no event is missed between the last page and the first wait.
         let registered = self.interests.register(selector.interest());
@@ -162,6 +165,7 @@ impl Follower {
             Ok(None) => return None,
             Err(status) => {
                 self.next = Step::End;
+                self.to_upcast.clear();
                 Err(status)
             }
         };
@@ -174,6 +178,7 @@ impl Follower {
                 && !self.to_upcast.is_empty()
             {
                 let converted = upcasts.convert_first(self.to_upcast.clone()).await;
+                let converted = converted.map_err(|failure| wire::upcast_failed(&failure))?;
                 self.to_upcast.drain(..converted.len());
                 self.is_caught_up = false;
                 let events = converted.into_iter().map(upcast_message).collect();

@@ -2,6 +2,7 @@
 
 mod ack;
 mod consume;
+mod converter;
 mod cursor;
 mod definitions;
 mod follow;

@@ -146,7 +146,11 @@ async fn erased_and_unconverted_events_fail_a_fold() {
     client.append_to("user-1", Expect::Any, vec![event("T", "{}")]).await.unwrap();
     register_schema(&client, "T", 2, "event.data.missing").await;
     let unconverted = client.fold("user-1", &count_events().upcast(true)).await;
-    assert!(matches!(unconverted, Err(FoldError::Upcast { .. })), "{unconverted:?}");
+    let reason = Some(reckon_api::Reason::UpcastFailed);
+    assert!(
+        matches!(&unconverted, Err(FoldError::Call(it)) if it.reason() == reason),
+        "{unconverted:?}"
+    );
 
     let fold = count_events().snapshots(1).snapshot_every(1);
     client.fold("user-1", &fold).await.unwrap();

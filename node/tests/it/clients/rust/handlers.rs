@@ -33,6 +33,7 @@ impl Steps {
             .extend_for(extend_for.unwrap_or(ConsumerOptions::EXTEND_FOR_DEFAULT))
             .wait_for_retries(true)
             .upcast(true)
+            .accept_unconverted(self.accept_unconverted)
             .observe(move |progress| report.send(progress).unwrap());
         // The consumer would turn a panic into a retry.
         let unknown = RefCell::new(None);

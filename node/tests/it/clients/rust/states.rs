@@ -72,6 +72,7 @@ impl Steps {
     async fn fold(&mut self, verb: &str, value: &str, every: u64) {
         let events = Arc::default();
         let fold = define_fold(verb, value.to_owned(), Arc::clone(&events)).snapshot_every(every);
+        let fold = fold.accept_unconverted(self.accept_unconverted);
         self.latest_fold = None;
         match self.client.fold(&self.name, &fold).await {
             Ok(folded) => {
@@ -83,6 +84,9 @@ impl Steps {
                 self.latest_fold = Some(LatestFold { fold, folded });
             }
             Err(FoldError::Incomplete { .. }) => self.say("incomplete"),
+            Err(FoldError::Call(error)) if let Some(reason) = error.reason() => {
+                self.say(reason.as_str())
+            }
             Err(error) => self.say(error),
         }
     }

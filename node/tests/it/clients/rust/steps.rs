@@ -21,6 +21,7 @@ pub struct Steps {
     pub latest_fold: Option<LatestFold>,
     /// When the events of `tick` were stored.
     pub ticks_us: Vec<u64>,
+    pub accept_unconverted: bool,
     checkpoint: String,
     key_ids: BTreeSet<String>,
     words: RefCell<Vec<String>>,
@@ -34,6 +35,7 @@ impl Steps {
             name: name.to_owned(),
             latest_fold: None,
             ticks_us: Vec::new(),
+            accept_unconverted: false,
             checkpoint: String::new(),
             key_ids: BTreeSet::new(),
             words: RefCell::default(),
@@ -170,6 +172,7 @@ impl Steps {
             }
             ["erase", "stream"] => self.say_erasure(&self.client.erase_stream(&stream_id).await?),
             ["erase", "key"] => self.say_erasure(&self.client.erase_key(&stream_id).await?),
+            ["accept"] => self.accept_unconverted = true,
             ["break-upcast"] => {
                 let transform = r#"{"data": event.data.missing}"#.to_owned();
                 let upcasts = vec![v1::UpcastStep { from_version: 1, transform }];
@@ -203,15 +206,23 @@ impl Steps {
     }
 
     pub async fn read(&self) -> Result<Vec<v1::Event>, Error> {
-        let request =
-            v1::ReadRequest { stream_id: self.name.clone(), upcast: true, ..Default::default() };
+        let request = v1::ReadRequest {
+            stream_id: self.name.clone(),
+            upcast: true,
+            accept_unconverted: self.accept_unconverted,
+            ..Default::default()
+        };
         self.client.read(request).await?.try_collect().await
     }
 
     async fn follow(&self, mut limit: usize) -> Result<(), Error> {
         let selector = selects(v1::selector::Kind::Stream(self.name.clone()));
-        let mut follower =
-            self.client.follow(v1::FollowRequest { selector, upcast: true, ..Default::default() });
+        let mut follower = self.client.follow(v1::FollowRequest {
+            selector,
+            upcast: true,
+            accept_unconverted: self.accept_unconverted,
+            ..Default::default()
+        });
         while limit > 0
             && let Some(Followed::Events(mut events)) = follower.try_next().await?
         {
@@ -241,6 +252,7 @@ impl Steps {
             subscription: Some(self.name.as_str().into()),
             checkpoint: self.checkpoint.clone(),
             upcast: true,
+            accept_unconverted: self.accept_unconverted,
             accept_incomplete,
             ..Default::default()
         });

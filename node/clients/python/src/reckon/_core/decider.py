@@ -45,6 +45,7 @@ class Decider[S]:
     evolve: Callable[[S, Event], S]
     decide: Decide[S]
     upcast: bool
+    accept_unconverted: bool
     allow_removed: bool
     allow_erased: bool
     refuse_doubt: bool = False
@@ -123,6 +124,7 @@ class Decider[S]:
             elif not is_covered:
                 is_whole = False
 
+        request.accept_unconverted = self.accept_unconverted
         reading = Reading(self.caller, request, check)
         try:
             async for event in reading:
@@ -133,7 +135,9 @@ class Decider[S]:
                 if event.erased:
                     check(IncompleteError(erased_position=event.position))
                 if event.raw.upcast_error:
-                    raise ReckonError(f"cannot upcast {event!r}: {event.raw.upcast_error}")
+                    if not self.accept_unconverted:
+                        raise ReckonError(f"cannot upcast {event!r}: {event.raw.upcast_error}")
+                    is_whole = False
                 state = await self.caller.transport.resolve(self.evolve(state, event))
                 types[event.type] += 1
         except NotFoundError as error:

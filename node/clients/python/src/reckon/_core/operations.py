@@ -84,12 +84,14 @@ class Operations(SubscriptionOperations):
         limit: int | None = None,
         consistency: Consistency = "linearizable",
         upcast: bool = False,
+        accept_unconverted: bool = False,
         on_incomplete: OnIncomplete | None = None,
     ) -> Events:
         """Reads a stream as it is at the first step. An unknown or deleted stream raises `NotFoundError`.
 
         `since` and `until` select events by their `time`. Both are inclusive, in either direction.
         If events may be missing, the iterator raises an `IncompleteError`, or passes it to `on_incomplete`.
+        A failed `upcast` raises the reason `UPCAST_FAILED`; `accept_unconverted` returns the older version instead.
         """
         since_us, until_us = encode_time_bounds(since, until)
         request = ReadRequest(
@@ -98,6 +100,7 @@ class Operations(SubscriptionOperations):
             until_us=until_us,
             consistency=encode_consistency(consistency),
             upcast=upcast,
+            accept_unconverted=accept_unconverted,
         )
         return self._read(request, start, backward, limit, on_incomplete)
 
@@ -112,6 +115,7 @@ class Operations(SubscriptionOperations):
         limit: int | None = None,
         consistency: Consistency = "linearizable",
         upcast: bool = False,
+        accept_unconverted: bool = False,
         on_incomplete: OnIncomplete | None = None,
     ) -> Events:
         """Like `read`, for all streams in the order of positions."""
@@ -122,6 +126,7 @@ class Operations(SubscriptionOperations):
             until_us=until_us,
             consistency=encode_consistency(consistency),
             upcast=upcast,
+            accept_unconverted=accept_unconverted,
         )
         return self._read(request, start, backward, limit, on_incomplete)
 
@@ -132,6 +137,7 @@ class Operations(SubscriptionOperations):
         filter: Filter | None = None,
         start: Start = "start",
         upcast: bool = False,
+        accept_unconverted: bool = False,
         until_caught_up: bool = False,
         stop: Stop | None = None,
         on_caught_up: Callable[[int], object] | None = None,
@@ -145,7 +151,11 @@ class Operations(SubscriptionOperations):
         stream = "$all" if stream is None else check_text("stream", stream)
         selector = None if stream == "$all" else Selector(stream=stream)
         request = FollowRequest(
-            selector=selector, filter=encode_filter(filter), start_from=encode_start(start), upcast=upcast
+            selector=selector,
+            filter=encode_filter(filter),
+            start_from=encode_start(start),
+            upcast=upcast,
+            accept_unconverted=accept_unconverted,
         )
         return Following(self._caller, request, until_caught_up, stop, on_caught_up, on_incomplete)
 
@@ -161,6 +171,7 @@ class Operations(SubscriptionOperations):
         snapshot_every: int | None = None,
         attempts: int = limits.DECIDE_ATTEMPTS_DEFAULT,
         upcast: bool = False,
+        accept_unconverted: bool = False,
         allow_removed: bool = False,
         allow_erased: bool = False,
         allow_incomplete: bool = False,
@@ -181,7 +192,7 @@ class Operations(SubscriptionOperations):
             raise invalid("snapshot_schema_version", f"is {snapshot_schema_version}, but needs from_snapshot")
         stream = check_text("stream", stream)
         allowed = allow_removed or allow_incomplete, allow_erased or allow_incomplete
-        decider = Decider(self._caller, self._recent, stream, initial, evolve, decide, upcast, *allowed)
+        decider = Decider(self._caller, self._recent, stream, initial, evolve, decide, upcast, accept_unconverted, *allowed)
         snapshots = None
         if from_snapshot:
             snapshots = DecisionSnapshots(
@@ -199,6 +210,7 @@ class Operations(SubscriptionOperations):
         *,
         attempts: int = limits.DECIDE_ATTEMPTS_DEFAULT,
         upcast: bool = False,
+        accept_unconverted: bool = False,
         allow_removed: bool = False,
         allow_erased: bool = False,
         allow_incomplete: bool = False,
@@ -211,7 +223,7 @@ class Operations(SubscriptionOperations):
         """
         stream = check_text("stream", stream)
         allowed = allow_removed or allow_incomplete, allow_erased or allow_incomplete
-        decider = Decider(self._caller, self._recent, stream, initial, evolve, decide, upcast, *allowed, refuse_doubt)
+        decider = Decider(self._caller, self._recent, stream, initial, evolve, decide, upcast, accept_unconverted, *allowed, refuse_doubt)
         return await decider.run(lambda: decider.load_query(query), attempts)
 
     async def save_snapshot(

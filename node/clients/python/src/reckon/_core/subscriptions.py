@@ -138,6 +138,7 @@ class SubscriptionOperations:
         concurrency: int = 1,
         extend_for: float | timedelta = limits.EXTEND_DEFAULT_S,
         upcast: bool = False,
+        accept_unconverted: bool = False,
         until_caught_up: bool = False,
         stop: Stop | None = None,
     ) -> None:
@@ -147,11 +148,12 @@ class SubscriptionOperations:
         consumer has begun, it outlasts any outage. `name` is displayed among the consumers of the subscription.
         With a `concurrency` above 1, that many handlers run in threads or tasks, each for another key.
         A handler may run for `extend_for` seconds beyond the ack timeout. Then it fails, and its event is retried.
+        The store parks an event whose `upcast` fails, unless `accept_unconverted` is set.
         """
         check_handler(handler)
         check_number("concurrency", concurrency, 1, limits.CONCURRENCY_MAX)
         handling = Handling(concurrency, 1, check_seconds("extend_for", extend_for))
-        request = OpenConsumer(subscription=_refer(subscription), consumer=name, pull=True, upcast=upcast)
+        request = OpenConsumer(subscription=_refer(subscription), consumer=name, pull=True, upcast=upcast, accept_unconverted=accept_unconverted)
         await Consumer(self._caller, request, lambda batch: handler(batch[0]), handling, until_caught_up, stop).run()
 
     async def consume_batches(
@@ -163,6 +165,7 @@ class SubscriptionOperations:
         max_events: int = limits.BATCH_EVENTS_DEFAULT,
         extend_for: float | timedelta = limits.EXTEND_DEFAULT_S,
         upcast: bool = False,
+        accept_unconverted: bool = False,
         until_caught_up: bool = False,
         stop: Stop | None = None,
     ) -> None:
@@ -170,7 +173,7 @@ class SubscriptionOperations:
         check_handler(handler)
         check_number("max_events", max_events, 1, limits.CONCURRENCY_MAX)
         handling = Handling(1, max_events, check_seconds("extend_for", extend_for))
-        request = OpenConsumer(subscription=_refer(subscription), consumer=name, pull=True, upcast=upcast)
+        request = OpenConsumer(subscription=_refer(subscription), consumer=name, pull=True, upcast=upcast, accept_unconverted=accept_unconverted)
         await Consumer(self._caller, request, handler, handling, until_caught_up, stop).run()
 
     def changes(
@@ -179,6 +182,7 @@ class SubscriptionOperations:
         *,
         checkpoint: str | None = None,
         upcast: bool = False,
+        accept_unconverted: bool = False,
         accept_incomplete: bool = False,
         keep_removed: bool = False,
         name: str = "",
@@ -196,6 +200,7 @@ class SubscriptionOperations:
             subscription=_refer(subscription),
             checkpoint=check_optional_text("checkpoint", checkpoint),
             upcast=upcast,
+            accept_unconverted=accept_unconverted,
             accept_incomplete=accept_incomplete,
             keep_removed=keep_removed,
         )

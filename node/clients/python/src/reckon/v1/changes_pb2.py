@@ -29,7 +29,7 @@ from reckon.v1 import subscription_pb2 as reckon_dot_v1_dot_subscription__pb2
 from reckon.v1 import subscriptions_pb2 as reckon_dot_v1_dot_subscriptions__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17reckon/v1/changes.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x1creckon/v1/subscription.proto\x1a\x1dreckon/v1/subscriptions.proto\"\x9d\x01\n\x14\x46ollowChangesRequest\x12\x30\n\x0csubscription\x18\x01 \x01(\x0b\x32\x1a.reckon.v1.SubscriptionRef\x12\x12\n\ncheckpoint\x18\x02 \x01(\t\x12\x0e\n\x06upcast\x18\x03 \x01(\x08\x12\x19\n\x11\x61\x63\x63\x65pt_incomplete\x18\x04 \x01(\x08\x12\x14\n\x0ckeep_removed\x18\x05 \x01(\x08\"\xca\x01\n\x0b\x43hangeBatch\x12&\n\x07\x63hanges\x18\x01 \x03(\x0b\x32\x15.reckon.v1.ChangeItem\x12\x12\n\ncheckpoint\x18\x02 \x01(\t\x12\x15\n\rnext_position\x18\x03 \x01(\x04\x12\x11\n\tcaught_up\x18\x04 \x01(\x08\x12\x12\n\nincomplete\x18\x05 \x01(\x08\x12\r\n\x05\x64oubt\x18\x06 \x01(\x08\x12\x32\n\x0f\x66ilter_failures\x18\x07 \x01(\x0b\x32\x19.reckon.v1.FilterFailures\"w\n\nChangeItem\x12!\n\x05\x65vent\x18\x01 \x01(\x0b\x32\x10.reckon.v1.EventH\x00\x12%\n\x07removal\x18\x02 \x01(\x0b\x32\x12.reckon.v1.RemovalH\x00\x12\x17\n\rerased_key_id\x18\x03 \x01(\tH\x00\x42\x06\n\x04kind\"h\n\x07Removal\x12\x11\n\tstream_id\x18\x01 \x01(\t\x12\x15\n\rfirst_version\x18\x02 \x01(\x04\x12\x0f\n\x07\x64\x65leted\x18\x03 \x01(\x08\x12\x10\n\x08position\x18\x04 \x01(\x04\x12\x10\n\x08\x65poch_us\x18\x05 \x01(\x04\"]\n\x15ListErasedKeysRequest\x12\x30\n\x0csubscription\x18\x01 \x01(\x0b\x32\x1a.reckon.v1.SubscriptionRef\x12\x12\n\ncheckpoint\x18\x02 \x01(\t\"K\n\x16ListErasedKeysResponse\x12\x0f\n\x07key_ids\x18\x01 \x03(\t\x12\x12\n\ncheckpoint\x18\x02 \x01(\t\x12\x0c\n\x04more\x18\x03 \x01(\x08\"\xe1\x01\n\x13ReportReaderRequest\x12\x30\n\x0csubscription\x18\x01 \x01(\x0b\x32\x1a.reckon.v1.SubscriptionRef\x12\x0e\n\x06reader\x18\x02 \x01(\t\x12\x12\n\ncheckpoint\x18\x03 \x01(\t\x12\x11\n\tcaught_up\x18\x04 \x01(\x08\x12)\n\x07problem\x18\x05 \x01(\x0b\x32\x18.reckon.v1.ReaderProblem\x12\x1f\n\x12\x65rasure_checkpoint\x18\x06 \x01(\tH\x00\x88\x01\x01\x42\x15\n\x13_erasure_checkpoint\"&\n\x14ReportReaderResponse\x12\x0e\n\x06shared\x18\x01 \x01(\x08\"\xfa\x02\n\x10ReaderCheckpoint\x12\x15\n\rnext_position\x18\x01 \x01(\x04\x12\x0f\n\x07history\x18\x02 \x01(\x06\x12+\n\x0blast_change\x18\x03 \x01(\x0b\x32\x16.reckon.v1.HistoryMark\x12&\n\x06newest\x18\x04 \x01(\x0b\x32\x16.reckon.v1.HistoryMark\x12(\n\nstart_from\x18\x05 \x01(\x0b\x32\x14.reckon.v1.StartFrom\x12\x12\n\nstarted_at\x18\x06 \x01(\x04\x12\x15\n\rremovals_from\x18\x07 \x01(\x04\x12\x16\n\x0elacks_removals\x18\x08 \x01(\x08\x12*\n\x08\x65rasures\x18\t \x01(\x0b\x32\x18.reckon.v1.ErasureCursor\x12,\n\x0clast_listing\x18\n \x01(\x0b\x32\x16.reckon.v1.HistoryMark\x12\x0f\n\x07\x63opy_id\x18\x0b \x01(\x06\x12\x11\n\tselection\x18\x0f \x01(\x06\"B\n\x0bHistoryMark\x12\x10\n\x08position\x18\x01 \x01(\x04\x12\x10\n\x08\x65poch_us\x18\x02 \x01(\x04\x12\x0f\n\x07id_hash\x18\x03 \x01(\x07\"\x85\x01\n\rErasureCursor\x12\x0f\n\x07history\x18\x01 \x01(\x06\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x10\n\x08\x65poch_us\x18\x03 \x01(\x04\x12\x11\n\tnext_page\x18\x04 \x01(\x04\x12\x15\n\rnext_revision\x18\x05 \x01(\x04\x12\x15\n\rnext_epoch_us\x18\x06 \x01(\x04\x32\xbe\x02\n\x07\x43hanges\x12]\n\x06\x46ollow\x12\x1f.reckon.v1.FollowChangesRequest\x1a\x16.reckon.v1.ChangeBatch\"\x18\xb2\x85\x1c\x14subscription/consume0\x01\x12o\n\x0eListErasedKeys\x12 .reckon.v1.ListErasedKeysRequest\x1a!.reckon.v1.ListErasedKeysResponse\"\x18\xb2\x85\x1c\x14subscription/consume\x12\x63\n\x06Report\x12\x1e.reckon.v1.ReportReaderRequest\x1a\x1f.reckon.v1.ReportReaderResponse\"\x18\xb2\x85\x1c\x14subscription/consumeB>\n\rdev.reckon.v1B\x0c\x43hangesProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x17reckon/v1/changes.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x1creckon/v1/subscription.proto\x1a\x1dreckon/v1/subscriptions.proto\"\xb9\x01\n\x14\x46ollowChangesRequest\x12\x30\n\x0csubscription\x18\x01 \x01(\x0b\x32\x1a.reckon.v1.SubscriptionRef\x12\x12\n\ncheckpoint\x18\x02 \x01(\t\x12\x0e\n\x06upcast\x18\x03 \x01(\x08\x12\x19\n\x11\x61\x63\x63\x65pt_incomplete\x18\x04 \x01(\x08\x12\x14\n\x0ckeep_removed\x18\x05 \x01(\x08\x12\x1a\n\x12\x61\x63\x63\x65pt_unconverted\x18\x0f \x01(\x08\"\xca\x01\n\x0b\x43hangeBatch\x12&\n\x07\x63hanges\x18\x01 \x03(\x0b\x32\x15.reckon.v1.ChangeItem\x12\x12\n\ncheckpoint\x18\x02 \x01(\t\x12\x15\n\rnext_position\x18\x03 \x01(\x04\x12\x11\n\tcaught_up\x18\x04 \x01(\x08\x12\x12\n\nincomplete\x18\x05 \x01(\x08\x12\r\n\x05\x64oubt\x18\x06 \x01(\x08\x12\x32\n\x0f\x66ilter_failures\x18\x07 \x01(\x0b\x32\x19.reckon.v1.FilterFailures\"w\n\nChangeItem\x12!\n\x05\x65vent\x18\x01 \x01(\x0b\x32\x10.reckon.v1.EventH\x00\x12%\n\x07removal\x18\x02 \x01(\x0b\x32\x12.reckon.v1.RemovalH\x00\x12\x17\n\rerased_key_id\x18\x03 \x01(\tH\x00\x42\x06\n\x04kind\"h\n\x07Removal\x12\x11\n\tstream_id\x18\x01 \x01(\t\x12\x15\n\rfirst_version\x18\x02 \x01(\x04\x12\x0f\n\x07\x64\x65leted\x18\x03 \x01(\x08\x12\x10\n\x08position\x18\x04 \x01(\x04\x12\x10\n\x08\x65poch_us\x18\x05 \x01(\x04\"]\n\x15ListErasedKeysRequest\x12\x30\n\x0csubscription\x18\x01 \x01(\x0b\x32\x1a.reckon.v1.SubscriptionRef\x12\x12\n\ncheckpoint\x18\x02 \x01(\t\"K\n\x16ListErasedKeysResponse\x12\x0f\n\x07key_ids\x18\x01 \x03(\t\x12\x12\n\ncheckpoint\x18\x02 \x01(\t\x12\x0c\n\x04more\x18\x03 \x01(\x08\"\xe1\x01\n\x13ReportReaderRequest\x12\x30\n\x0csubscription\x18\x01 \x01(\x0b\x32\x1a.reckon.v1.SubscriptionRef\x12\x0e\n\x06reader\x18\x02 \x01(\t\x12\x12\n\ncheckpoint\x18\x03 \x01(\t\x12\x11\n\tcaught_up\x18\x04 \x01(\x08\x12)\n\x07problem\x18\x05 \x01(\x0b\x32\x18.reckon.v1.ReaderProblem\x12\x1f\n\x12\x65rasure_checkpoint\x18\x06 \x01(\tH\x00\x88\x01\x01\x42\x15\n\x13_erasure_checkpoint\"&\n\x14ReportReaderResponse\x12\x0e\n\x06shared\x18\x01 \x01(\x08\"\xfa\x02\n\x10ReaderCheckpoint\x12\x15\n\rnext_position\x18\x01 \x01(\x04\x12\x0f\n\x07history\x18\x02 \x01(\x06\x12+\n\x0blast_change\x18\x03 \x01(\x0b\x32\x16.reckon.v1.HistoryMark\x12&\n\x06newest\x18\x04 \x01(\x0b\x32\x16.reckon.v1.HistoryMark\x12(\n\nstart_from\x18\x05 \x01(\x0b\x32\x14.reckon.v1.StartFrom\x12\x12\n\nstarted_at\x18\x06 \x01(\x04\x12\x15\n\rremovals_from\x18\x07 \x01(\x04\x12\x16\n\x0elacks_removals\x18\x08 \x01(\x08\x12*\n\x08\x65rasures\x18\t \x01(\x0b\x32\x18.reckon.v1.ErasureCursor\x12,\n\x0clast_listing\x18\n \x01(\x0b\x32\x16.reckon.v1.HistoryMark\x12\x0f\n\x07\x63opy_id\x18\x0b \x01(\x06\x12\x11\n\tselection\x18\x0f \x01(\x06\"B\n\x0bHistoryMark\x12\x10\n\x08position\x18\x01 \x01(\x04\x12\x10\n\x08\x65poch_us\x18\x02 \x01(\x04\x12\x0f\n\x07id_hash\x18\x03 \x01(\x07\"\x85\x01\n\rErasureCursor\x12\x0f\n\x07history\x18\x01 \x01(\x06\x12\x10\n\x08revision\x18\x02 \x01(\x04\x12\x10\n\x08\x65poch_us\x18\x03 \x01(\x04\x12\x11\n\tnext_page\x18\x04 \x01(\x04\x12\x15\n\rnext_revision\x18\x05 \x01(\x04\x12\x15\n\rnext_epoch_us\x18\x06 \x01(\x04\x32\xbe\x02\n\x07\x43hanges\x12]\n\x06\x46ollow\x12\x1f.reckon.v1.FollowChangesRequest\x1a\x16.reckon.v1.ChangeBatch\"\x18\xb2\x85\x1c\x14subscription/consume0\x01\x12o\n\x0eListErasedKeys\x12 .reckon.v1.ListErasedKeysRequest\x1a!.reckon.v1.ListErasedKeysResponse\"\x18\xb2\x85\x1c\x14subscription/consume\x12\x63\n\x06Report\x12\x1e.reckon.v1.ReportReaderRequest\x1a\x1f.reckon.v1.ReportReaderResponse\"\x18\xb2\x85\x1c\x14subscription/consumeB>\n\rdev.reckon.v1B\x0c\x43hangesProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -44,27 +44,27 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_CHANGES'].methods_by_name['Report']._loaded_options = None
   _globals['_CHANGES'].methods_by_name['Report']._serialized_options = b'\262\205\034\024subscription/consume'
   _globals['_FOLLOWCHANGESREQUEST']._serialized_start=171
-  _globals['_FOLLOWCHANGESREQUEST']._serialized_end=328
-  _globals['_CHANGEBATCH']._serialized_start=331
-  _globals['_CHANGEBATCH']._serialized_end=533
-  _globals['_CHANGEITEM']._serialized_start=535
-  _globals['_CHANGEITEM']._serialized_end=654
-  _globals['_REMOVAL']._serialized_start=656
-  _globals['_REMOVAL']._serialized_end=760
-  _globals['_LISTERASEDKEYSREQUEST']._serialized_start=762
-  _globals['_LISTERASEDKEYSREQUEST']._serialized_end=855
-  _globals['_LISTERASEDKEYSRESPONSE']._serialized_start=857
-  _globals['_LISTERASEDKEYSRESPONSE']._serialized_end=932
-  _globals['_REPORTREADERREQUEST']._serialized_start=935
-  _globals['_REPORTREADERREQUEST']._serialized_end=1160
-  _globals['_REPORTREADERRESPONSE']._serialized_start=1162
-  _globals['_REPORTREADERRESPONSE']._serialized_end=1200
-  _globals['_READERCHECKPOINT']._serialized_start=1203
-  _globals['_READERCHECKPOINT']._serialized_end=1581
-  _globals['_HISTORYMARK']._serialized_start=1583
-  _globals['_HISTORYMARK']._serialized_end=1649
-  _globals['_ERASURECURSOR']._serialized_start=1652
-  _globals['_ERASURECURSOR']._serialized_end=1785
-  _globals['_CHANGES']._serialized_start=1788
-  _globals['_CHANGES']._serialized_end=2106
+  _globals['_FOLLOWCHANGESREQUEST']._serialized_end=356
+  _globals['_CHANGEBATCH']._serialized_start=359
+  _globals['_CHANGEBATCH']._serialized_end=561
+  _globals['_CHANGEITEM']._serialized_start=563
+  _globals['_CHANGEITEM']._serialized_end=682
+  _globals['_REMOVAL']._serialized_start=684
+  _globals['_REMOVAL']._serialized_end=788
+  _globals['_LISTERASEDKEYSREQUEST']._serialized_start=790
+  _globals['_LISTERASEDKEYSREQUEST']._serialized_end=883
+  _globals['_LISTERASEDKEYSRESPONSE']._serialized_start=885
+  _globals['_LISTERASEDKEYSRESPONSE']._serialized_end=960
+  _globals['_REPORTREADERREQUEST']._serialized_start=963
+  _globals['_REPORTREADERREQUEST']._serialized_end=1188
+  _globals['_REPORTREADERRESPONSE']._serialized_start=1190
+  _globals['_REPORTREADERRESPONSE']._serialized_end=1228
+  _globals['_READERCHECKPOINT']._serialized_start=1231
+  _globals['_READERCHECKPOINT']._serialized_end=1609
+  _globals['_HISTORYMARK']._serialized_start=1611
+  _globals['_HISTORYMARK']._serialized_end=1677
+  _globals['_ERASURECURSOR']._serialized_start=1680
+  _globals['_ERASURECURSOR']._serialized_end=1813
+  _globals['_CHANGES']._serialized_start=1816
+  _globals['_CHANGES']._serialized_end=2134
 # @@protoc_insertion_point(module_scope)

@@ -12,18 +12,20 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class FollowChangesRequest(_message.Message):
-    __slots__ = ("subscription", "checkpoint", "upcast", "accept_incomplete", "keep_removed")
+    __slots__ = ("subscription", "checkpoint", "upcast", "accept_incomplete", "keep_removed", "accept_unconverted")
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     CHECKPOINT_FIELD_NUMBER: _ClassVar[int]
     UPCAST_FIELD_NUMBER: _ClassVar[int]
     ACCEPT_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     KEEP_REMOVED_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_UNCONVERTED_FIELD_NUMBER: _ClassVar[int]
     subscription: _subscriptions_pb2.SubscriptionRef
     checkpoint: str
     upcast: bool
     accept_incomplete: bool
     keep_removed: bool
-    def __init__(self, subscription: _Optional[_Union[_subscriptions_pb2.SubscriptionRef, _Mapping]] = ..., checkpoint: _Optional[str] = ..., upcast: _Optional[bool] = ..., accept_incomplete: _Optional[bool] = ..., keep_removed: _Optional[bool] = ...) -> None: ...
+    accept_unconverted: bool
+    def __init__(self, subscription: _Optional[_Union[_subscriptions_pb2.SubscriptionRef, _Mapping]] = ..., checkpoint: _Optional[str] = ..., upcast: _Optional[bool] = ..., accept_incomplete: _Optional[bool] = ..., keep_removed: _Optional[bool] = ..., accept_unconverted: _Optional[bool] = ...) -> None: ...
 
 class ChangeBatch(_message.Message):
     __slots__ = ("changes", "checkpoint", "next_position", "caught_up", "incomplete", "doubt", "filter_failures")

@@ -164,7 +164,7 @@ class ReadFrom(_message.Message):
     def __init__(self, at: _Optional[int] = ..., start: _Optional[bool] = ..., end: _Optional[bool] = ..., time_us: _Optional[int] = ...) -> None: ...
 
 class ReadRequest(_message.Message):
-    __slots__ = ("stream_id", "direction", "start_from", "limit", "consistency", "since_us", "until_us", "upcast", "revisions_of")
+    __slots__ = ("stream_id", "direction", "start_from", "limit", "consistency", "since_us", "until_us", "upcast", "revisions_of", "accept_unconverted")
     STREAM_ID_FIELD_NUMBER: _ClassVar[int]
     DIRECTION_FIELD_NUMBER: _ClassVar[int]
     START_FROM_FIELD_NUMBER: _ClassVar[int]
@@ -174,6 +174,7 @@ class ReadRequest(_message.Message):
     UNTIL_US_FIELD_NUMBER: _ClassVar[int]
     UPCAST_FIELD_NUMBER: _ClassVar[int]
     REVISIONS_OF_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_UNCONVERTED_FIELD_NUMBER: _ClassVar[int]
     stream_id: str
     direction: Direction
     start_from: ReadFrom
@@ -183,7 +184,8 @@ class ReadRequest(_message.Message):
     until_us: int
     upcast: bool
     revisions_of: _containers.RepeatedScalarFieldContainer[str]
-    def __init__(self, stream_id: _Optional[str] = ..., direction: _Optional[_Union[Direction, str]] = ..., start_from: _Optional[_Union[ReadFrom, _Mapping]] = ..., limit: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., upcast: _Optional[bool] = ..., revisions_of: _Optional[_Iterable[str]] = ...) -> None: ...
+    accept_unconverted: bool
+    def __init__(self, stream_id: _Optional[str] = ..., direction: _Optional[_Union[Direction, str]] = ..., start_from: _Optional[_Union[ReadFrom, _Mapping]] = ..., limit: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., upcast: _Optional[bool] = ..., revisions_of: _Optional[_Iterable[str]] = ..., accept_unconverted: _Optional[bool] = ...) -> None: ...
 
 class ReadResponse(_message.Message):
     __slots__ = ("header", "events")
@@ -232,7 +234,7 @@ class UpcastRevision(_message.Message):
     def __init__(self, event_type: _Optional[str] = ..., revision: _Optional[str] = ...) -> None: ...
 
 class ReadAllRequest(_message.Message):
-    __slots__ = ("direction", "start_from", "limit", "consistency", "include_system", "since_us", "until_us", "filter", "upcast")
+    __slots__ = ("direction", "start_from", "limit", "consistency", "include_system", "since_us", "until_us", "filter", "upcast", "accept_unconverted")
     DIRECTION_FIELD_NUMBER: _ClassVar[int]
     START_FROM_FIELD_NUMBER: _ClassVar[int]
     LIMIT_FIELD_NUMBER: _ClassVar[int]
@@ -242,6 +244,7 @@ class ReadAllRequest(_message.Message):
     UNTIL_US_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     UPCAST_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_UNCONVERTED_FIELD_NUMBER: _ClassVar[int]
     direction: Direction
     start_from: ReadFrom
     limit: int
@@ -251,7 +254,8 @@ class ReadAllRequest(_message.Message):
     until_us: int
     filter: _filter_pb2.Filter
     upcast: bool
-    def __init__(self, direction: _Optional[_Union[Direction, str]] = ..., start_from: _Optional[_Union[ReadFrom, _Mapping]] = ..., limit: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ..., include_system: _Optional[bool] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., upcast: _Optional[bool] = ...) -> None: ...
+    accept_unconverted: bool
+    def __init__(self, direction: _Optional[_Union[Direction, str]] = ..., start_from: _Optional[_Union[ReadFrom, _Mapping]] = ..., limit: _Optional[int] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ..., include_system: _Optional[bool] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., upcast: _Optional[bool] = ..., accept_unconverted: _Optional[bool] = ...) -> None: ...
 
 class ReadAllResponse(_message.Message):
     __slots__ = ("header", "events")

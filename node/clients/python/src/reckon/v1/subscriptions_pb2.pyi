@@ -230,7 +230,7 @@ class ConsumeRequest(_message.Message):
     def __init__(self, open: _Optional[_Union[OpenConsumer, _Mapping]] = ..., demand: _Optional[_Union[Demand, _Mapping]] = ..., settle: _Optional[_Union[Settle, _Mapping]] = ..., lost: _Optional[bool] = ...) -> None: ...
 
 class OpenConsumer(_message.Message):
-    __slots__ = ("subscription", "consumer", "key_window", "pull", "upcast", "pending_max", "user", "extends_timeouts")
+    __slots__ = ("subscription", "consumer", "key_window", "pull", "upcast", "pending_max", "user", "extends_timeouts", "accept_unconverted")
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     CONSUMER_FIELD_NUMBER: _ClassVar[int]
     KEY_WINDOW_FIELD_NUMBER: _ClassVar[int]
@@ -239,6 +239,7 @@ class OpenConsumer(_message.Message):
     PENDING_MAX_FIELD_NUMBER: _ClassVar[int]
     USER_FIELD_NUMBER: _ClassVar[int]
     EXTENDS_TIMEOUTS_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_UNCONVERTED_FIELD_NUMBER: _ClassVar[int]
     subscription: SubscriptionRef
     consumer: str
     key_window: int
@@ -247,7 +248,8 @@ class OpenConsumer(_message.Message):
     pending_max: int
     user: str
     extends_timeouts: bool
-    def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., consumer: _Optional[str] = ..., key_window: _Optional[int] = ..., pull: _Optional[bool] = ..., upcast: _Optional[bool] = ..., pending_max: _Optional[int] = ..., user: _Optional[str] = ..., extends_timeouts: _Optional[bool] = ...) -> None: ...
+    accept_unconverted: bool
+    def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., consumer: _Optional[str] = ..., key_window: _Optional[int] = ..., pull: _Optional[bool] = ..., upcast: _Optional[bool] = ..., pending_max: _Optional[int] = ..., user: _Optional[str] = ..., extends_timeouts: _Optional[bool] = ..., accept_unconverted: _Optional[bool] = ...) -> None: ...
 
 class Demand(_message.Message):
     __slots__ = ("add", "set", "unlimited")
@@ -350,20 +352,22 @@ class Delivery(_message.Message):
     def __init__(self, event: _Optional[_Union[_event_pb2.Event, _Mapping]] = ..., id: _Optional[int] = ..., attempt: _Optional[int] = ..., replayed: _Optional[bool] = ..., key: _Optional[str] = ..., epoch: _Optional[int] = ...) -> None: ...
 
 class FollowRequest(_message.Message):
-    __slots__ = ("selector", "filter", "start_from", "include_system", "consistency", "upcast")
+    __slots__ = ("selector", "filter", "start_from", "include_system", "consistency", "upcast", "accept_unconverted")
     SELECTOR_FIELD_NUMBER: _ClassVar[int]
     FILTER_FIELD_NUMBER: _ClassVar[int]
     START_FROM_FIELD_NUMBER: _ClassVar[int]
     INCLUDE_SYSTEM_FIELD_NUMBER: _ClassVar[int]
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     UPCAST_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_UNCONVERTED_FIELD_NUMBER: _ClassVar[int]
     selector: _subscription_pb2.Selector
     filter: _filter_pb2.Filter
     start_from: _streams_pb2.ReadFrom
     include_system: bool
     consistency: _streams_pb2.Consistency
     upcast: bool
-    def __init__(self, selector: _Optional[_Union[_subscription_pb2.Selector, _Mapping]] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., start_from: _Optional[_Union[_streams_pb2.ReadFrom, _Mapping]] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ..., upcast: _Optional[bool] = ...) -> None: ...
+    accept_unconverted: bool
+    def __init__(self, selector: _Optional[_Union[_subscription_pb2.Selector, _Mapping]] = ..., filter: _Optional[_Union[_filter_pb2.Filter, _Mapping]] = ..., start_from: _Optional[_Union[_streams_pb2.ReadFrom, _Mapping]] = ..., include_system: _Optional[bool] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ..., upcast: _Optional[bool] = ..., accept_unconverted: _Optional[bool] = ...) -> None: ...
 
 class FollowResponse(_message.Message):
     __slots__ = ("header", "events", "caught_up")

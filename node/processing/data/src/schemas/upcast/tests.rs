@@ -13,7 +13,7 @@ use reckon_engine::event::{EventDraft, encode_record};
 use reckon_engine::filter::{Transform, TransformError};
 use uuid::Uuid;
 
-use super::{Converted, Upcaster, upcast_event};
+use super::{Converted, UpcastError, Upcaster, apply_steps};
 use crate::schemas::Registry;
 
 /// Appends the version that it sees to the data.
@@ -30,6 +30,14 @@ enum Step {
     Marks,
     Fails,
     Missing,
+}
+
+fn upcast_event<'t>(
+    stored: &RecordedEvent,
+    current: u32,
+    step: impl FnMut(u32) -> Option<(u32, &'t Transform)>,
+) -> Result<Option<RecordedEvent>, UpcastError> {
+    apply_steps(stored, current, &mut 0, step)
 }
 
 fn compile(text: &str) -> Transform {
@@ -88,7 +96,7 @@ proptest! {
             Step::Missing => None,
         });
         match model(&steps, first, current) {
-            Err(version) => prop_assert_eq!(result.unwrap_err().from_version, version),
+            Err(version) => prop_assert_eq!(result.unwrap_err().source_version(), version),
             Ok(expected) => {
                 let converted = result.unwrap();
                 prop_assert_eq!(converted.is_some(), expected.event().schema_version > first);
@@ -112,8 +120,9 @@ fn oversized_result_fails_the_step() {
 fn long_costly_chain_ends_at_a_limit() {
     let (stored, constant) = (event(1, "1", &"a".repeat(900_000)), compile("{'data': 1}"));
     assert!(upcast_event(&stored, 20, |from| Some((from + 1, &constant))).is_ok());
-    let error = upcast_event(&stored, 100, |from| Some((from + 1, &constant))).unwrap_err().error;
-    assert_eq!(error, TransformError::TooCostly { steps_max: limits::UPCAST_EVENT_STEPS_MAX });
+    let error = upcast_event(&stored, 100, |from| Some((from + 1, &constant))).unwrap_err();
+    let too_costly = TransformError::TooCostly { steps_max: limits::UPCAST_EVENT_STEPS_MAX };
+    assert!(matches!(error, UpcastError::Step { error, .. } if error == too_costly));
 }
 
 #[test]
@@ -131,8 +140,8 @@ fn content_type_describes_the_new_data() {
     }
 }
 
-/// Registers versions, each with steps from these versions, and upcasts an event.
-fn upcast(versions: &[(u32, &[u32])], stored: RecordedEvent) -> Converted {
+/// Registers versions, each with steps from these versions.
+fn upcaster(versions: &[(u32, &[u32])]) -> Upcaster {
     let mut schemas = Schemas::default();
     for &(version, steps) in versions {
         let transform = "{'data': event.data + [event.schema_version]}";
@@ -144,9 +153,34 @@ fn upcast(versions: &[(u32, &[u32])], stored: RecordedEvent) -> Converted {
             SchemaCommand::Register { event_type, version, definition, enforcement: None };
         schemas.apply(command, 1).unwrap();
     }
-    let upcaster =
-        Upcaster::new(schemas, Registry::new(None), Metrics::new("store").upcasts().clone());
-    upcaster.upcast_first(&[stored]).remove(0)
+    Upcaster::new(schemas, Registry::new(None), Metrics::new("store").upcasts().clone())
+}
+
+/// Upcasts an event for a reader that accepts unconverted ones.
+fn upcast(versions: &[(u32, &[u32])], stored: RecordedEvent) -> Converted {
+    upcaster(versions).accept_unconverted(true).upcast_first(&[stored]).unwrap().remove(0)
+}
+
+#[test]
+fn page_ends_before_a_failed_upcast() {
+    let upcaster = upcaster(&[(2, &[1])]);
+    let events = ["[]", "{}", "[]"].map(|data| event(1, data, ""));
+    assert_eq!(upcaster.upcast_first(&events).unwrap().len(), 1);
+    assert_eq!(upcaster.upcast_first(&events[1..]).unwrap_err().error.source_version(), 1);
+}
+
+#[test]
+fn event_fails_only_with_a_step_ahead() {
+    let fails = |versions: &[(u32, &[u32])], metadata| {
+        upcaster(versions).upcast_first(&[event(1, "[]", metadata)]).is_err()
+    };
+    let unclear = r#"{"schema_version":"v2"}"#;
+    assert!(!fails(&[(2, &[])], ""));
+    assert!(!fails(&[(2, &[])], unclear));
+    assert!(!fails(&[(2, &[1]), (3, &[])], ""));
+    assert!(fails(&[(2, &[1])], unclear));
+    assert!(fails(&[(2, &[]), (3, &[2])], ""));
+    assert!(fails(&[(2, &[1]), (3, &[]), (4, &[3])], ""));
 }
 
 #[test]
@@ -168,7 +202,13 @@ fn chain_ends_at_a_registered_version() {
 fn failed_step_is_named_beside_the_event() {
     let converted = upcast(&[(2, &[1])], event(1, "{}", ""));
     assert_eq!(converted.event.event().data, b"{}");
-    assert!(converted.error.unwrap().starts_with("the upcast from version 1 cannot be evaluated"));
+    assert!(
+        converted
+            .error
+            .unwrap()
+            .to_string()
+            .starts_with("the upcast from version 1 cannot be evaluated")
+    );
 }
 
 #[test]

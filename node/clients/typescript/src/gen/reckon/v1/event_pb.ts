@@ -217,8 +217,8 @@ export type Event = Message<"reckon.v1.Event"> & {
   encryptionKey: string;
 
   /**
-   * Why the event does not have the current schema version, although the request has `upcast`. Contains no value of the
-   * event. An import ignores it.
+   * Why the event does not have the current schema version, although the request has `upcast`: its version and the later
+   * ones have no step, or the request has `accept_unconverted`. Contains no value of the event. An import ignores it.
    *
    * @generated from field: string upcast_error = 20;
    */

@@ -254,8 +254,7 @@ export type RegisterSchemaResponse = Message<"reckon.v1.RegisterSchemaResponse">
   ignored: string[];
 
   /**
-   * A sentence for each step of an older version that now ends at a lower version, and for each new step, rule and
-   * pattern that may not mean what it seems to.
+   * A sentence for each new step, rule and pattern that may not mean what it seems to.
    *
    * @generated from field: repeated string notices = 21;
    */
@@ -556,14 +555,14 @@ export type UpcastEventResponse = Message<"reckon.v1.UpcastEventResponse"> & {
   schemaVersion: number;
 
   /**
-   * Why a step failed; the event is then unchanged. Empty: no step failed.
+   * Why the upcast failed; the event is then unchanged. Empty: it has not failed.
    *
    * @generated from field: string failure = 4;
    */
   failure: string;
 
   /**
-   * Why the event has stopped below the current version, although no step failed. Empty: it has not.
+   * Why the event stays below the current version, although the upcast has not failed. Empty: it does not.
    *
    * @generated from field: string incomplete = 20;
    */

@@ -1,0 +1,110 @@
+//! Refuses a fold or sum of stored events whose schema versions differ in a value that it uses.
+//!
+//! The aggregation notes the versions of each type. Only if a step lies between them, a second pass converts the older
+//! events, and compares them with their stored form.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use reckon_data::aggregate::have_same_values;
+use reckon_data::schemas::upcast::Upcaster;
+use reckon_engine::engine::{Page, RecordedEvent};
+use reckon_engine::event::EventView;
+use reckon_requests::wire;
+use tonic::Status;
+
+use super::run::Run;
+use super::selection::Events;
+
+/// The schema versions of the aggregated events.
+#[derive(Debug, Clone)]
+pub(super) struct SeenVersions {
+    upcaster: Upcaster,
+    /// The lowest and the highest one of each type that has a version above the first.
+    of_types: BTreeMap<String, (u32, u32)>,
+}
+
+/// Compares events with their form in the highest aggregated version of their type.
+#[derive(Debug)]
+struct Comparison {
+    upcaster: Upcaster,
+    highest: BTreeMap<String, u32>,
+    /// `None`: all fields count.
+    field: Option<Arc<str>>,
+}
+
+impl SeenVersions {
+    pub const fn new(upcaster: Upcaster) -> Self {
+        Self { upcaster, of_types: BTreeMap::new() }
+    }
+
+    pub fn add(&mut self, event: &EventView<'_>) {
+        let version = event.schema_version;
+        if let Some((lowest, highest)) = self.of_types.get_mut(event.event_type) {
+            *lowest = version.min(*lowest);
+            *highest = version.max(*highest);
+        } else if self.upcaster.has_versions(event.event_type) {
+            self.of_types.insert(event.event_type.to_owned(), (version, version));
+        }
+    }
+
+    fn are_mixed(&self) -> bool {
+        self.of_types.values().any(|(lowest, highest)| lowest < highest)
+    }
+
+    /// Blocks. `None`: no step lies between the versions of any type.
+    fn into_comparison(self, field: Option<Arc<str>>) -> Option<Comparison> {
+        let mut highest = BTreeMap::new();
+        for (event_type, (lower, higher)) in self.of_types {
+            if self.upcaster.has_step_between(&event_type, lower, higher) {
+                highest.insert(event_type, higher);
+            }
+        }
+        let upcaster = self.upcaster.up_to(highest.clone());
+        (!highest.is_empty()).then_some(Comparison { upcaster, highest, field })
+    }
+}
+
+impl Run<'_> {
+    /// Checks the events of a finished aggregation that has read this field, or all fields.
+    pub async fn check_versions(
+        &self,
+        events: &Arc<Events>,
+        seen: SeenVersions,
+        field: Option<Arc<str>>,
+    ) -> Result<(), Status> {
+        if !seen.are_mixed() {
+            return Ok(());
+        }
+        let comparison = self.look(move |_reader| seen.into_comparison(field)).await?;
+        let Some(comparison) = comparison.map(Arc::new) else { return Ok(()) };
+        let mut next = events.first;
+        while let Some(from) = next {
+            self.pause_for_memory().await?;
+            let events = Arc::clone(events);
+            let comparison = Arc::clone(&comparison);
+            let checked =
+                self.look(move |reader| comparison.check(&events.page(reader, from)?, &events));
+            next = checked.await??;
+        }
+        Ok(())
+    }
+}
+
+impl Comparison {
+    /// Blocks. Checks the first events of a page, and returns where the others begin.
+    fn check(&self, page: &Page, events: &Events) -> Result<Option<u64>, Status> {
+        let upcast = self.upcaster.upcast_page(page, |event| events.number(event));
+        let (converted, next) = upcast.map_err(|_failure| self.refuse(&page.events[0]))?;
+        for (stored, converted) in page.events.iter().zip(&converted) {
+            if !have_same_values(self.field.as_deref(), &stored.event(), &converted.event.event()) {
+                return Err(self.refuse(stored));
+            }
+        }
+        Ok(next)
+    }
+
+    fn refuse(&self, older: &RecordedEvent) -> Status {
+        wire::mixed_schema_versions(older, self.highest[older.event().event_type])
+    }
+}

@@ -1,0 +1,51 @@
+//! The checks and refusals of calls that convert events, or that should.
+
+use reckon_api::Reason;
+use reckon_data::schemas::upcast::Unconverted;
+use reckon_engine::engine::RecordedEvent;
+use tonic::Status;
+
+use super::refusal::{invalid_field, shortened};
+
+/// The refusal of `accept_unconverted` in a call that converts no event.
+pub fn acceptance_without_upcast() -> Status {
+    invalid_field("accept_unconverted", "true", "needs upcast")
+}
+
+/// The refusal of a call that has reached an event whose upcast fails.
+pub fn upcast_failed(Unconverted { event, error }: &Unconverted) -> Status {
+    let message = format!("cannot upcast {}: {error}; {}", describe(event), error.remedy());
+    let step = [("from_version", error.source_version().to_string())];
+    Reason::UpcastFailed.status(message, identify(event).into_iter().chain(step))
+}
+
+/// The refusal of a fold or sum that would use `older` beside events of a higher version.
+pub fn mixed_schema_versions(older: &RecordedEvent, highest_version: u32) -> Status {
+    let message = format!(
+        "{} has the schema version {} and needs an upcast, because other selected events have {highest_version}; set \
+         upcast, or set accept_unconverted to aggregate the events as they are stored",
+        describe(older),
+        older.event().schema_version,
+    );
+    Reason::MixedSchemaVersions.status(message, identify(older))
+}
+
+fn describe(event: &RecordedEvent) -> String {
+    format!(
+        "event {} of stream {:?} (type {:?}, position {})",
+        event.version,
+        shortened(event.stream_id()),
+        shortened(event.event().event_type),
+        event.position
+    )
+}
+
+fn identify(event: &RecordedEvent) -> [(&'static str, String); 5] {
+    [
+        ("event_id", event.event().event_id.to_string()),
+        ("event_type", event.event().event_type.to_owned()),
+        ("stream", event.stream_id().to_owned()),
+        ("version", event.version.to_string()),
+        ("position", event.position.to_string()),
+    ]
+}
