@@ -119,8 +119,8 @@ pub struct UpcastStep {
     pub transform: String,
 }
 
-/// Derives the stream `$link:<name>` from other streams; without `stream` and `pattern`, from all. Of an existing link,
-/// only `suspend` can be changed.
+/// Derives the stream `$link:<name>` from other streams; without `stream` and `pattern`, from all. A change applies from
+/// the checkpoint of the link on. The source and `backfill` cannot be changed.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
 #[cfg_attr(feature = "cel", x_kube(cel))]
@@ -128,6 +128,7 @@ pub struct UpcastStep {
     validation = Rule::new("!has(self.stream) || !has(self.pattern)")
         .message("links[] must have at most one of stream and pattern")
 )]
+#[allow(clippy::struct_excessive_bools, reason = "each is a field of the resource")]
 pub struct LinkSpec {
     /// The name of the link.
     #[schemars(length(min = 1, max = 256))]
@@ -145,16 +146,26 @@ pub struct LinkSpec {
 
     /// A CEL expression over `event` that selects events. Absent: all.
     #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schemars(length(min = 1))]
     pub filter: String,
 
     /// A CEL expression over `event` that returns a map with any of `data`, `metadata`, `event_type` and `tags`.
     /// Absent: events are copied.
     #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[schemars(length(min = 1))]
     pub transform: String,
+
+    /// If true, the link skips and counts the events that fail, instead of stopping at them.
+    #[serde(default)]
+    pub skip_failed: bool,
 
     /// If true, the link also processes the events from before its first start.
     #[serde(default)]
     pub backfill: bool,
+
+    /// If true, the link is created although its backfill lacks events that were truncated or scavenged.
+    #[serde(default)]
+    pub accept_incomplete: bool,
 
     /// Removes derived events that are older than this, such as `12h` or `30d`; at least 1 minute.
     #[serde(

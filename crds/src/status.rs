@@ -49,6 +49,8 @@ pub mod condition {
     pub const READ_REPLICAS_READY: &str = "ReadReplicasReady";
     /// The store has the specified encryption rules, schemas and links. Absent without any.
     pub const DEFINITIONS_APPLIED: &str = "DefinitionsApplied";
+    /// No link in `spec.links` has failed. Absent without any. `Ready` does not depend on this condition.
+    pub const LINKS_RUNNING: &str = "LinksRunning";
     /// All members require TLS and credentials, and have loaded the specified grants.
     pub const SECURED: &str = "Secured";
     /// The store has the subscription as it is specified.

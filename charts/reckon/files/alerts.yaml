@@ -168,7 +168,7 @@ groups:
           severity: warning
         annotations:
           summary: 'Links of store {{ $labels.store }} in {{ $labels.namespace }} make no progress'
-          runbook: '`reckon link list` names the links, and `reckon link info` the cause. A link continues when the cause is removed. Until then it holds old events back.'
+          runbook: '`reckon link list` names the links, and `reckon link info` the cause. After a failed event, correct the link with `reckon link update`, or run `reckon link skip`. Otherwise it continues when the cause is removed. Until then it holds old events back.'
       - alert: ReckonArchivesFail
         expr: 'sum by (namespace, store) (increase(reckon_archive_failures_total[20m])) > 0'
         for: 30m

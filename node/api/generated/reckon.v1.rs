@@ -1031,17 +1031,17 @@ pub mod keys_server {
         const NAME: &'static str = SERVICE_NAME;
     }
 }
-/// What a link derives. It cannot be changed.
+/// What a link derives. The name, the source and `backfill` cannot be changed.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct LinkDefinition {
     /// 1 to 256 bytes without control characters. Must not start with `$`.
     #[prost(string, tag = "1")]
     pub name: ::prost::alloc::string::String,
-    /// A CEL expression over `event` with a result of type bool. If it fails, the event is skipped. Empty: every event.
+    /// A CEL expression over `event` with a result of type bool. Empty: every event.
     #[prost(string, tag = "5")]
     pub filter: ::prost::alloc::string::String,
-    /// A CEL expression over `event` that returns a map with any of `data`, `metadata`, `event_type` and `tags`. If it
-    /// fails, the original event is appended. Empty: events are copied.
+    /// A CEL expression over `event` that returns a map with any of `data`, `metadata`, `event_type` and `tags`.
+    /// Empty: events are copied.
     #[prost(string, tag = "6")]
     pub transform: ::prost::alloc::string::String,
     /// Also processes the events that were stored before the first start.
@@ -1053,6 +1053,10 @@ pub struct LinkDefinition {
     /// Removes the oldest derived events until the stream has this number. 0: any number.
     #[prost(uint64, tag = "9")]
     pub events_max: u64,
+    /// Skips and counts each event for which the filter or the transform fails, or whose derived event cannot be appended.
+    /// False: the link stops at such an event. True needs feature level 10.
+    #[prost(bool, tag = "10")]
+    pub skip_failed: bool,
     /// Required. System streams, whose names start with `$`, are never a source. This includes the streams of links.
     #[prost(oneof = "link_definition::Source", tags = "2, 3, 4")]
     pub source: ::core::option::Option<link_definition::Source>,
@@ -1095,7 +1099,7 @@ pub struct Link {
     /// The number of processed events without a derived event.
     #[prost(uint64, tag = "7")]
     pub skipped: u64,
-    /// The number of failures on single events.
+    /// The number of source events that were skipped after a failure, or released before the link has processed them.
     #[prost(uint64, tag = "8")]
     pub failed: u64,
     /// The position of the last processed event. Absent: none.
@@ -1104,9 +1108,13 @@ pub struct Link {
     /// When that event was stored, in microseconds since 1970 UTC.
     #[prost(uint64, tag = "10")]
     pub last_event_epoch_us: u64,
-    /// Why the status is ERROR; with another status, the last failure on an event. Contains no event data. Empty: none.
+    /// Why the status is ERROR; with another status, the failure of the last skipped event. Contains no event data. Empty:
+    /// none.
     #[prost(string, tag = "11")]
     pub last_error: ::prost::alloc::string::String,
+    /// The position of the source event at which the link has failed. Absent: the status is not ERROR, or has another cause.
+    #[prost(uint64, optional, tag = "12")]
+    pub failed_position: ::core::option::Option<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateLinkRequest {
@@ -1115,6 +1123,9 @@ pub struct CreateLinkRequest {
     /// Starts the link if this request creates it.
     #[prost(bool, tag = "2")]
     pub start: bool,
+    /// Creates the link although its backfill lacks events that were truncated or scavenged.
+    #[prost(bool, tag = "3")]
+    pub accept_incomplete: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CreateLinkResponse {
@@ -1126,12 +1137,40 @@ pub struct CreateLinkResponse {
     /// Source events that the link would have to process were removed.
     #[prost(message, optional, tag = "3")]
     pub removed: ::core::option::Option<RemovedEvents>,
-    /// For a new link: the number of events that its stream has from an earlier link with this name.
-    #[prost(uint64, tag = "4")]
-    pub earlier_events: u64,
     /// The store cannot tell whether a removed event was selected. This is not an error.
     #[prost(bool, tag = "5")]
     pub doubt: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdateLinkRequest {
+    /// The whole new definition. It names the link.
+    #[prost(message, optional, tag = "1")]
+    pub definition: ::core::option::Option<LinkDefinition>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct UpdateLinkResponse {
+    #[prost(message, optional, tag = "1")]
+    pub link: ::core::option::Option<Link>,
+    /// False: the link had this definition already.
+    #[prost(bool, tag = "2")]
+    pub updated: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SkipLinkEventRequest {
+    #[prost(string, tag = "1")]
+    pub name: ::prost::alloc::string::String,
+    /// Required: the `failed_position` of the link. Another position is refused with INVALID_ARGUMENT, except that of the
+    /// last skipped event.
+    #[prost(uint64, optional, tag = "2")]
+    pub position: ::core::option::Option<u64>,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SkipLinkEventResponse {
+    #[prost(message, optional, tag = "1")]
+    pub link: ::core::option::Option<Link>,
+    /// False: the event was skipped before.
+    #[prost(bool, tag = "2")]
+    pub skipped: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetLinkRequest {
@@ -1263,7 +1302,8 @@ pub mod links_client {
     use tonic::codegen::*;
     use tonic::codegen::http::Uri;
     /// A link derives the stream `$link:<name>` from the events of other streams, with a filter and a transform. It processes
-    /// each source event exactly once and in order, also across crashes and leader changes.
+    /// each source event exactly once and in order, also across crashes and leader changes. It stops at an event that it
+    /// cannot process, until that event is skipped or the link is updated.
     ///
     /// Any node accepts every call. Needs feature level 5: until the store has it, every call is refused with FEATURE_LEVEL.
     #[derive(Debug, Clone)]
@@ -1347,8 +1387,9 @@ pub mod links_client {
             self
         }
         /// Creates a link. Changes nothing if it exists with the same definition; another definition is refused with
-        /// LINK_EXISTS. Also needs the rights `stream/read` on the source and `stream/append` on the link's stream, and with
-        /// retention `stream/delete` on that stream.
+        /// LINK_EXISTS. A new link is refused with LINK_STREAM_EXISTS while the stream of an earlier link with its name exists,
+        /// and with EVENTS_MISSING if its backfill would lack removed events. Also needs the rights `stream/read` on the source
+        /// and `stream/append` on the link's stream, and with retention `stream/delete` on that stream.
         pub async fn create(
             &mut self,
             request: impl tonic::IntoRequest<super::CreateLinkRequest>,
@@ -1362,6 +1403,44 @@ pub mod links_client {
                         &mut self.inner,
                         request,
                         "/reckon.v1.Links/Create",
+                    )
+                    .await?,
+            )
+        }
+        /// Replaces the definition of a link, from its checkpoint on. The derived events stay. Safe to repeat. Needs feature
+        /// level 10, and the same rights as Create.
+        pub async fn update(
+            &mut self,
+            request: impl tonic::IntoRequest<super::UpdateLinkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UpdateLinkResponse>,
+            tonic::Status,
+        > {
+            let request = request.into_request().map(crate::calls::codec::outgoing);
+            crate::calls::client::decode(
+                crate::calls::client::unary(
+                        &mut self.inner,
+                        request,
+                        "/reckon.v1.Links/Update",
+                    )
+                    .await?,
+            )
+        }
+        /// Skips the event at which a link has failed, and counts it. Safe to repeat: it skips only the named position. Also
+        /// needs `stream/append` on its stream.
+        pub async fn skip(
+            &mut self,
+            request: impl tonic::IntoRequest<super::SkipLinkEventRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SkipLinkEventResponse>,
+            tonic::Status,
+        > {
+            let request = request.into_request().map(crate::calls::codec::outgoing);
+            crate::calls::client::decode(
+                crate::calls::client::unary(
+                        &mut self.inner,
+                        request,
+                        "/reckon.v1.Links/Skip",
                     )
                     .await?,
             )
@@ -1492,13 +1571,32 @@ pub mod links_server {
     #[async_trait]
     pub trait Links: std::marker::Send + std::marker::Sync + 'static {
         /// Creates a link. Changes nothing if it exists with the same definition; another definition is refused with
-        /// LINK_EXISTS. Also needs the rights `stream/read` on the source and `stream/append` on the link's stream, and with
-        /// retention `stream/delete` on that stream.
+        /// LINK_EXISTS. A new link is refused with LINK_STREAM_EXISTS while the stream of an earlier link with its name exists,
+        /// and with EVENTS_MISSING if its backfill would lack removed events. Also needs the rights `stream/read` on the source
+        /// and `stream/append` on the link's stream, and with retention `stream/delete` on that stream.
         async fn create(
             &self,
             request: tonic::Request<super::CreateLinkRequest>,
         ) -> std::result::Result<
             tonic::Response<super::CreateLinkResponse>,
+            tonic::Status,
+        >;
+        /// Replaces the definition of a link, from its checkpoint on. The derived events stay. Safe to repeat. Needs feature
+        /// level 10, and the same rights as Create.
+        async fn update(
+            &self,
+            request: tonic::Request<super::UpdateLinkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::UpdateLinkResponse>,
+            tonic::Status,
+        >;
+        /// Skips the event at which a link has failed, and counts it. Safe to repeat: it skips only the named position. Also
+        /// needs `stream/append` on its stream.
+        async fn skip(
+            &self,
+            request: tonic::Request<super::SkipLinkEventRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::SkipLinkEventResponse>,
             tonic::Status,
         >;
         /// Returns a link with its status and counters.
@@ -1549,7 +1647,8 @@ pub mod links_server {
         >;
     }
     /// A link derives the stream `$link:<name>` from the events of other streams, with a filter and a transform. It processes
-    /// each source event exactly once and in order, also across crashes and leader changes.
+    /// each source event exactly once and in order, also across crashes and leader changes. It stops at an event that it
+    /// cannot process, until that event is skipped or the link is updated.
     ///
     /// Any node accepts every call. Needs feature level 5: until the store has it, every call is refused with FEATURE_LEVEL.
     #[derive(Debug)]
@@ -1637,6 +1736,12 @@ pub mod links_server {
             match req.uri().path() {
                 "/reckon.v1.Links/Create" => {
                     settings.unary(req, &self.inner, |it, req| T::create(it, req))
+                }
+                "/reckon.v1.Links/Update" => {
+                    settings.unary(req, &self.inner, |it, req| T::update(it, req))
+                }
+                "/reckon.v1.Links/Skip" => {
+                    settings.unary(req, &self.inner, |it, req| T::skip(it, req))
                 }
                 "/reckon.v1.Links/Get" => {
                     settings.unary(req, &self.inner, |it, req| T::get(it, req))
@@ -3574,6 +3679,9 @@ pub struct ChangedLink {
     /// False: the link is stopped.
     #[prost(bool, tag = "2")]
     pub started: bool,
+    /// The change has replaced the definition, and has not started or stopped the link.
+    #[prost(bool, tag = "3")]
+    pub redefined: bool,
 }
 /// Snapshots of one stream. There is no notice when `keep` or the deletion of the stream deletes snapshots, and that of
 /// a saved snapshot disappears some time after the snapshot is replaced or deleted.

@@ -10,6 +10,8 @@ crate::calls::unary::unary_requests! {
     "/reckon.v1.Keys/Status" KeyStatusRequest => KeyStatusResponse,
     "/reckon.v1.Keys/ForgetLocation" ForgetLocationRequest => ForgetLocationResponse,
     "/reckon.v1.Links/Create" CreateLinkRequest => CreateLinkResponse,
+    "/reckon.v1.Links/Update" UpdateLinkRequest => UpdateLinkResponse,
+    "/reckon.v1.Links/Skip" SkipLinkEventRequest => SkipLinkEventResponse,
     "/reckon.v1.Links/Get" GetLinkRequest => GetLinkResponse,
     "/reckon.v1.Links/List" ListLinksRequest => ListLinksResponse,
     "/reckon.v1.Links/Start" StartLinkRequest => StartLinkResponse,

@@ -89,8 +89,10 @@ reasons! {
     SnapshotRequired = "SNAPSHOT_REQUIRED", FailedPrecondition;
     /// No link has this name.
     LinkNotFound = "LINK_NOT_FOUND", NotFound;
-    /// A link with this name exists with another definition; delete it first, or use another name.
+    /// A link with this name exists with another definition; update it, or use another name.
     LinkExists = "LINK_EXISTS", AlreadyExists;
+    /// The stream of a deleted link with this name exists; delete that stream, or use another name.
+    LinkStreamExists = "LINK_STREAM_EXISTS", FailedPrecondition;
     /// The event type has no schema, or not this version.
     SchemaNotFound = "SCHEMA_NOT_FOUND", NotFound;
     /// The version of the schema exists with another definition; register a higher version.

@@ -14,8 +14,15 @@ use crate::write_code;
 const SCOPED_GROUPS: [&str; 3] = ["stream", "snapshot", "subscription"];
 
 /// Methods of the other groups whose requests can need further rights. `demand.rs` has them too.
-const WITH_FURTHER_RIGHTS: [&str; 5] =
-    ["Health/WatchHealth", "Links/Create", "Links/Delete", "Links/Start", "Links/Stop"];
+const WITH_FURTHER_RIGHTS: [&str; 7] = [
+    "Health/WatchHealth",
+    "Links/Create",
+    "Links/Delete",
+    "Links/Skip",
+    "Links/Start",
+    "Links/Stop",
+    "Links/Update",
+];
 
 pub fn generate(protocol: &DescriptorPool, out: &Path) -> Result<()> {
     let mut services: Vec<ServiceDescriptor> = protocol.services().collect();

@@ -26,7 +26,7 @@ use crate::reconcile::{
 use crate::unreadable;
 
 /// The conditions by which metrics count stores.
-const COUNTED_CONDITIONS: [&str; 14] = [
+const COUNTED_CONDITIONS: [&str; 15] = [
     condition::READY,
     condition::RECONCILING,
     condition::STALLED,
@@ -40,6 +40,7 @@ const COUNTED_CONDITIONS: [&str; 14] = [
     condition::ARCHIVE_CONFIGURED,
     condition::READ_REPLICAS_READY,
     condition::DEFINITIONS_APPLIED,
+    condition::LINKS_RUNNING,
     condition::SECURED,
 ];
 

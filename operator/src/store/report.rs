@@ -61,12 +61,16 @@ pub(crate) async fn report(
     let old = seen.store.status.clone().unwrap_or_default();
     let mut status = status(&seen.observed, &seen.store, plan, failure);
     if let Some(definitions) = &seen.definitions {
-        let (found, type_) = (&definitions.finding, condition::DEFINITIONS_APPLIED);
-        let flag = found.status.map_or("Unknown", |it| if it { "True" } else { "False" });
-        let (before, now) = (&old.conditions, seen.observed.now);
-        let shown = condition_since(before, now, type_, flag, found.reason, &found.message);
-        let observed_generation = status.observed_generation;
-        status.conditions.push(Condition { observed_generation, ..shown });
+        let applied = Some((condition::DEFINITIONS_APPLIED, &definitions.finding));
+        let running = definitions.links_running.as_ref().map(|it| (condition::LINKS_RUNNING, it));
+        for (type_, found) in applied.into_iter().chain(running) {
+            let flag = found.status.map_or("Unknown", |it| if it { "True" } else { "False" });
+            let now = seen.observed.now;
+            let shown =
+                condition_since(&old.conditions, now, type_, flag, found.reason, &found.message);
+            let observed_generation = status.observed_generation;
+            status.conditions.push(Condition { observed_generation, ..shown });
+        }
         status.links.clone_from(&definitions.links);
         status.awaits_encryption = definitions.awaits_encryption.then_some(true);
     }

@@ -269,6 +269,24 @@ pub mod links_server {
         > {
             Err(tonic::Status::unimplemented("Not yet implemented"))
         }
+        async fn update(
+            &self,
+            request: tonic::Request<crate::v1::UpdateLinkRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::UpdateLinkResponse>,
+            tonic::Status,
+        > {
+            Err(tonic::Status::unimplemented("Not yet implemented"))
+        }
+        async fn skip(
+            &self,
+            request: tonic::Request<crate::v1::SkipLinkEventRequest>,
+        ) -> std::result::Result<
+            tonic::Response<crate::v1::SkipLinkEventResponse>,
+            tonic::Status,
+        > {
+            Err(tonic::Status::unimplemented("Not yet implemented"))
+        }
         async fn get(
             &self,
             request: tonic::Request<crate::v1::GetLinkRequest>,
@@ -409,6 +427,12 @@ pub mod links_server {
             match req.uri().path() {
                 "/reckon.v1.Links/Create" => {
                     settings.unary(req, &self.inner, |it, req| T::create(it, req))
+                }
+                "/reckon.v1.Links/Update" => {
+                    settings.unary(req, &self.inner, |it, req| T::update(it, req))
+                }
+                "/reckon.v1.Links/Skip" => {
+                    settings.unary(req, &self.inner, |it, req| T::skip(it, req))
                 }
                 "/reckon.v1.Links/Get" => {
                     settings.unary(req, &self.inner, |it, req| T::get(it, req))

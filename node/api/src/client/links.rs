@@ -8,6 +8,10 @@ use crate::v1;
 calls! {
     /// Creates a link. Changes nothing if it exists with the same definition.
     call_long create_link(CreateLinkRequest) -> CreateLinkResponse;
+    /// Replaces the definition of a link from its checkpoint on.
+    call_long update_link(UpdateLinkRequest) -> UpdateLinkResponse;
+    /// Skips the event at which a link has failed. A repetition skips no other event.
+    call skip_link_event(SkipLinkEventRequest) -> SkipLinkEventResponse;
     /// Returns a link with its status and counters.
     call link(GetLinkRequest) -> GetLinkResponse;
     /// Returns all links.

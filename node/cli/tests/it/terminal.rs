@@ -58,6 +58,7 @@ fn irreversible_commands_ask_before_their_first_call() {
         "archive delete a --all",
         "schema unregister a",
         "link delete a",
+        "link skip a --position 1",
         "subscription delete a",
         "subscription reset a --to end",
         "subscription discard a --all",

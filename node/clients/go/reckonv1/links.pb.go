@@ -73,7 +73,7 @@ func (LinkStatus) EnumDescriptor() ([]byte, []int) {
 	return file_reckon_v1_links_proto_rawDescGZIP(), []int{0}
 }
 
-// What a link derives. It cannot be changed.
+// What a link derives. The name, the source and `backfill` cannot be changed.
 type LinkDefinition struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 256 bytes without control characters. Must not start with `$`.
@@ -86,17 +86,20 @@ type LinkDefinition struct {
 	//	*LinkDefinition_Pattern
 	//	*LinkDefinition_All
 	Source isLinkDefinition_Source `protobuf_oneof:"source"`
-	// A CEL expression over `event` with a result of type bool. If it fails, the event is skipped. Empty: every event.
+	// A CEL expression over `event` with a result of type bool. Empty: every event.
 	Filter string `protobuf:"bytes,5,opt,name=filter,proto3" json:"filter,omitempty"`
-	// A CEL expression over `event` that returns a map with any of `data`, `metadata`, `event_type` and `tags`. If it
-	// fails, the original event is appended. Empty: events are copied.
+	// A CEL expression over `event` that returns a map with any of `data`, `metadata`, `event_type` and `tags`.
+	// Empty: events are copied.
 	Transform string `protobuf:"bytes,6,opt,name=transform,proto3" json:"transform,omitempty"`
 	// Also processes the events that were stored before the first start.
 	Backfill bool `protobuf:"varint,7,opt,name=backfill,proto3" json:"backfill,omitempty"`
 	// Removes derived events that are older than this. At least 1 minute. 0: any age.
 	AgeMsMax uint64 `protobuf:"varint,8,opt,name=age_ms_max,json=ageMsMax,proto3" json:"age_ms_max,omitempty"`
 	// Removes the oldest derived events until the stream has this number. 0: any number.
-	EventsMax     uint64 `protobuf:"varint,9,opt,name=events_max,json=eventsMax,proto3" json:"events_max,omitempty"`
+	EventsMax uint64 `protobuf:"varint,9,opt,name=events_max,json=eventsMax,proto3" json:"events_max,omitempty"`
+	// Skips and counts each event for which the filter or the transform fails, or whose derived event cannot be appended.
+	// False: the link stops at such an event. True needs feature level 10.
+	SkipFailed    bool `protobuf:"varint,10,opt,name=skip_failed,json=skipFailed,proto3" json:"skip_failed,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -207,6 +210,13 @@ func (x *LinkDefinition) GetEventsMax() uint64 {
 	return 0
 }
 
+func (x *LinkDefinition) GetSkipFailed() bool {
+	if x != nil {
+		return x.SkipFailed
+	}
+	return false
+}
+
 type isLinkDefinition_Source interface {
 	isLinkDefinition_Source()
 }
@@ -247,16 +257,19 @@ type Link struct {
 	Processed uint64 `protobuf:"varint,6,opt,name=processed,proto3" json:"processed,omitempty"`
 	// The number of processed events without a derived event.
 	Skipped uint64 `protobuf:"varint,7,opt,name=skipped,proto3" json:"skipped,omitempty"`
-	// The number of failures on single events.
+	// The number of source events that were skipped after a failure, or released before the link has processed them.
 	Failed uint64 `protobuf:"varint,8,opt,name=failed,proto3" json:"failed,omitempty"`
 	// The position of the last processed event. Absent: none.
 	LastEventPosition *uint64 `protobuf:"varint,9,opt,name=last_event_position,json=lastEventPosition,proto3,oneof" json:"last_event_position,omitempty"`
 	// When that event was stored, in microseconds since 1970 UTC.
 	LastEventEpochUs uint64 `protobuf:"varint,10,opt,name=last_event_epoch_us,json=lastEventEpochUs,proto3" json:"last_event_epoch_us,omitempty"`
-	// Why the status is ERROR; with another status, the last failure on an event. Contains no event data. Empty: none.
-	LastError     string `protobuf:"bytes,11,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	// Why the status is ERROR; with another status, the failure of the last skipped event. Contains no event data. Empty:
+	// none.
+	LastError string `protobuf:"bytes,11,opt,name=last_error,json=lastError,proto3" json:"last_error,omitempty"`
+	// The position of the source event at which the link has failed. Absent: the status is not ERROR, or has another cause.
+	FailedPosition *uint64 `protobuf:"varint,12,opt,name=failed_position,json=failedPosition,proto3,oneof" json:"failed_position,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *Link) Reset() {
@@ -366,13 +379,22 @@ func (x *Link) GetLastError() string {
 	return ""
 }
 
+func (x *Link) GetFailedPosition() uint64 {
+	if x != nil && x.FailedPosition != nil {
+		return *x.FailedPosition
+	}
+	return 0
+}
+
 type CreateLinkRequest struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Definition *LinkDefinition        `protobuf:"bytes,1,opt,name=definition,proto3" json:"definition,omitempty"`
 	// Starts the link if this request creates it.
-	Start         bool `protobuf:"varint,2,opt,name=start,proto3" json:"start,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Start bool `protobuf:"varint,2,opt,name=start,proto3" json:"start,omitempty"`
+	// Creates the link although its backfill lacks events that were truncated or scavenged.
+	AcceptIncomplete bool `protobuf:"varint,3,opt,name=accept_incomplete,json=acceptIncomplete,proto3" json:"accept_incomplete,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *CreateLinkRequest) Reset() {
@@ -419,6 +441,13 @@ func (x *CreateLinkRequest) GetStart() bool {
 	return false
 }
 
+func (x *CreateLinkRequest) GetAcceptIncomplete() bool {
+	if x != nil {
+		return x.AcceptIncomplete
+	}
+	return false
+}
+
 type CreateLinkResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Link  *Link                  `protobuf:"bytes,1,opt,name=link,proto3" json:"link,omitempty"`
@@ -426,8 +455,6 @@ type CreateLinkResponse struct {
 	Created bool `protobuf:"varint,2,opt,name=created,proto3" json:"created,omitempty"`
 	// Source events that the link would have to process were removed.
 	Removed *RemovedEvents `protobuf:"bytes,3,opt,name=removed,proto3" json:"removed,omitempty"`
-	// For a new link: the number of events that its stream has from an earlier link with this name.
-	EarlierEvents uint64 `protobuf:"varint,4,opt,name=earlier_events,json=earlierEvents,proto3" json:"earlier_events,omitempty"`
 	// The store cannot tell whether a removed event was selected. This is not an error.
 	Doubt         bool `protobuf:"varint,5,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -485,16 +512,214 @@ func (x *CreateLinkResponse) GetRemoved() *RemovedEvents {
 	return nil
 }
 
-func (x *CreateLinkResponse) GetEarlierEvents() uint64 {
+func (x *CreateLinkResponse) GetDoubt() bool {
 	if x != nil {
-		return x.EarlierEvents
+		return x.Doubt
+	}
+	return false
+}
+
+type UpdateLinkRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// The whole new definition. It names the link.
+	Definition    *LinkDefinition `protobuf:"bytes,1,opt,name=definition,proto3" json:"definition,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateLinkRequest) Reset() {
+	*x = UpdateLinkRequest{}
+	mi := &file_reckon_v1_links_proto_msgTypes[4]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateLinkRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateLinkRequest) ProtoMessage() {}
+
+func (x *UpdateLinkRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_links_proto_msgTypes[4]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateLinkRequest.ProtoReflect.Descriptor instead.
+func (*UpdateLinkRequest) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{4}
+}
+
+func (x *UpdateLinkRequest) GetDefinition() *LinkDefinition {
+	if x != nil {
+		return x.Definition
+	}
+	return nil
+}
+
+type UpdateLinkResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Link  *Link                  `protobuf:"bytes,1,opt,name=link,proto3" json:"link,omitempty"`
+	// False: the link had this definition already.
+	Updated       bool `protobuf:"varint,2,opt,name=updated,proto3" json:"updated,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *UpdateLinkResponse) Reset() {
+	*x = UpdateLinkResponse{}
+	mi := &file_reckon_v1_links_proto_msgTypes[5]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *UpdateLinkResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*UpdateLinkResponse) ProtoMessage() {}
+
+func (x *UpdateLinkResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_links_proto_msgTypes[5]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use UpdateLinkResponse.ProtoReflect.Descriptor instead.
+func (*UpdateLinkResponse) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{5}
+}
+
+func (x *UpdateLinkResponse) GetLink() *Link {
+	if x != nil {
+		return x.Link
+	}
+	return nil
+}
+
+func (x *UpdateLinkResponse) GetUpdated() bool {
+	if x != nil {
+		return x.Updated
+	}
+	return false
+}
+
+type SkipLinkEventRequest struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Name  string                 `protobuf:"bytes,1,opt,name=name,proto3" json:"name,omitempty"`
+	// Required: the `failed_position` of the link. Another position is refused with INVALID_ARGUMENT, except that of the
+	// last skipped event.
+	Position      *uint64 `protobuf:"varint,2,opt,name=position,proto3,oneof" json:"position,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SkipLinkEventRequest) Reset() {
+	*x = SkipLinkEventRequest{}
+	mi := &file_reckon_v1_links_proto_msgTypes[6]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SkipLinkEventRequest) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SkipLinkEventRequest) ProtoMessage() {}
+
+func (x *SkipLinkEventRequest) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_links_proto_msgTypes[6]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SkipLinkEventRequest.ProtoReflect.Descriptor instead.
+func (*SkipLinkEventRequest) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{6}
+}
+
+func (x *SkipLinkEventRequest) GetName() string {
+	if x != nil {
+		return x.Name
+	}
+	return ""
+}
+
+func (x *SkipLinkEventRequest) GetPosition() uint64 {
+	if x != nil && x.Position != nil {
+		return *x.Position
 	}
 	return 0
 }
 
-func (x *CreateLinkResponse) GetDoubt() bool {
+type SkipLinkEventResponse struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	Link  *Link                  `protobuf:"bytes,1,opt,name=link,proto3" json:"link,omitempty"`
+	// False: the event was skipped before.
+	Skipped       bool `protobuf:"varint,2,opt,name=skipped,proto3" json:"skipped,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *SkipLinkEventResponse) Reset() {
+	*x = SkipLinkEventResponse{}
+	mi := &file_reckon_v1_links_proto_msgTypes[7]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *SkipLinkEventResponse) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*SkipLinkEventResponse) ProtoMessage() {}
+
+func (x *SkipLinkEventResponse) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_links_proto_msgTypes[7]
 	if x != nil {
-		return x.Doubt
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use SkipLinkEventResponse.ProtoReflect.Descriptor instead.
+func (*SkipLinkEventResponse) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{7}
+}
+
+func (x *SkipLinkEventResponse) GetLink() *Link {
+	if x != nil {
+		return x.Link
+	}
+	return nil
+}
+
+func (x *SkipLinkEventResponse) GetSkipped() bool {
+	if x != nil {
+		return x.Skipped
 	}
 	return false
 }
@@ -508,7 +733,7 @@ type GetLinkRequest struct {
 
 func (x *GetLinkRequest) Reset() {
 	*x = GetLinkRequest{}
-	mi := &file_reckon_v1_links_proto_msgTypes[4]
+	mi := &file_reckon_v1_links_proto_msgTypes[8]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -520,7 +745,7 @@ func (x *GetLinkRequest) String() string {
 func (*GetLinkRequest) ProtoMessage() {}
 
 func (x *GetLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_links_proto_msgTypes[4]
+	mi := &file_reckon_v1_links_proto_msgTypes[8]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -533,7 +758,7 @@ func (x *GetLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLinkRequest.ProtoReflect.Descriptor instead.
 func (*GetLinkRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_links_proto_rawDescGZIP(), []int{4}
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{8}
 }
 
 func (x *GetLinkRequest) GetName() string {
@@ -552,7 +777,7 @@ type GetLinkResponse struct {
 
 func (x *GetLinkResponse) Reset() {
 	*x = GetLinkResponse{}
-	mi := &file_reckon_v1_links_proto_msgTypes[5]
+	mi := &file_reckon_v1_links_proto_msgTypes[9]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -564,7 +789,7 @@ func (x *GetLinkResponse) String() string {
 func (*GetLinkResponse) ProtoMessage() {}
 
 func (x *GetLinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_links_proto_msgTypes[5]
+	mi := &file_reckon_v1_links_proto_msgTypes[9]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -577,7 +802,7 @@ func (x *GetLinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use GetLinkResponse.ProtoReflect.Descriptor instead.
 func (*GetLinkResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_links_proto_rawDescGZIP(), []int{5}
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{9}
 }
 
 func (x *GetLinkResponse) GetLink() *Link {
@@ -595,7 +820,7 @@ type ListLinksRequest struct {
 
 func (x *ListLinksRequest) Reset() {
 	*x = ListLinksRequest{}
-	mi := &file_reckon_v1_links_proto_msgTypes[6]
+	mi := &file_reckon_v1_links_proto_msgTypes[10]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -607,7 +832,7 @@ func (x *ListLinksRequest) String() string {
 func (*ListLinksRequest) ProtoMessage() {}
 
 func (x *ListLinksRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_links_proto_msgTypes[6]
+	mi := &file_reckon_v1_links_proto_msgTypes[10]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -620,7 +845,7 @@ func (x *ListLinksRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLinksRequest.ProtoReflect.Descriptor instead.
 func (*ListLinksRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_links_proto_rawDescGZIP(), []int{6}
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{10}
 }
 
 type ListLinksResponse struct {
@@ -633,7 +858,7 @@ type ListLinksResponse struct {
 
 func (x *ListLinksResponse) Reset() {
 	*x = ListLinksResponse{}
-	mi := &file_reckon_v1_links_proto_msgTypes[7]
+	mi := &file_reckon_v1_links_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -645,7 +870,7 @@ func (x *ListLinksResponse) String() string {
 func (*ListLinksResponse) ProtoMessage() {}
 
 func (x *ListLinksResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_links_proto_msgTypes[7]
+	mi := &file_reckon_v1_links_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -658,7 +883,7 @@ func (x *ListLinksResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListLinksResponse.ProtoReflect.Descriptor instead.
 func (*ListLinksResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_links_proto_rawDescGZIP(), []int{7}
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *ListLinksResponse) GetLinks() []*Link {
@@ -677,7 +902,7 @@ type StartLinkRequest struct {
 
 func (x *StartLinkRequest) Reset() {
 	*x = StartLinkRequest{}
-	mi := &file_reckon_v1_links_proto_msgTypes[8]
+	mi := &file_reckon_v1_links_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -689,7 +914,7 @@ func (x *StartLinkRequest) String() string {
 func (*StartLinkRequest) ProtoMessage() {}
 
 func (x *StartLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_links_proto_msgTypes[8]
+	mi := &file_reckon_v1_links_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -702,7 +927,7 @@ func (x *StartLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartLinkRequest.ProtoReflect.Descriptor instead.
 func (*StartLinkRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_links_proto_rawDescGZIP(), []int{8}
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *StartLinkRequest) GetName() string {
@@ -725,7 +950,7 @@ type StartLinkResponse struct {
 
 func (x *StartLinkResponse) Reset() {
 	*x = StartLinkResponse{}
-	mi := &file_reckon_v1_links_proto_msgTypes[9]
+	mi := &file_reckon_v1_links_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -737,7 +962,7 @@ func (x *StartLinkResponse) String() string {
 func (*StartLinkResponse) ProtoMessage() {}
 
 func (x *StartLinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_links_proto_msgTypes[9]
+	mi := &file_reckon_v1_links_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -750,7 +975,7 @@ func (x *StartLinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StartLinkResponse.ProtoReflect.Descriptor instead.
 func (*StartLinkResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_links_proto_rawDescGZIP(), []int{9}
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StartLinkResponse) GetLink() *Link {
@@ -783,7 +1008,7 @@ type StopLinkRequest struct {
 
 func (x *StopLinkRequest) Reset() {
 	*x = StopLinkRequest{}
-	mi := &file_reckon_v1_links_proto_msgTypes[10]
+	mi := &file_reckon_v1_links_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -795,7 +1020,7 @@ func (x *StopLinkRequest) String() string {
 func (*StopLinkRequest) ProtoMessage() {}
 
 func (x *StopLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_links_proto_msgTypes[10]
+	mi := &file_reckon_v1_links_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -808,7 +1033,7 @@ func (x *StopLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopLinkRequest.ProtoReflect.Descriptor instead.
 func (*StopLinkRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_links_proto_rawDescGZIP(), []int{10}
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *StopLinkRequest) GetName() string {
@@ -827,7 +1052,7 @@ type StopLinkResponse struct {
 
 func (x *StopLinkResponse) Reset() {
 	*x = StopLinkResponse{}
-	mi := &file_reckon_v1_links_proto_msgTypes[11]
+	mi := &file_reckon_v1_links_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -839,7 +1064,7 @@ func (x *StopLinkResponse) String() string {
 func (*StopLinkResponse) ProtoMessage() {}
 
 func (x *StopLinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_links_proto_msgTypes[11]
+	mi := &file_reckon_v1_links_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -852,7 +1077,7 @@ func (x *StopLinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StopLinkResponse.ProtoReflect.Descriptor instead.
 func (*StopLinkResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_links_proto_rawDescGZIP(), []int{11}
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *StopLinkResponse) GetLink() *Link {
@@ -873,7 +1098,7 @@ type DeleteLinkRequest struct {
 
 func (x *DeleteLinkRequest) Reset() {
 	*x = DeleteLinkRequest{}
-	mi := &file_reckon_v1_links_proto_msgTypes[12]
+	mi := &file_reckon_v1_links_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -885,7 +1110,7 @@ func (x *DeleteLinkRequest) String() string {
 func (*DeleteLinkRequest) ProtoMessage() {}
 
 func (x *DeleteLinkRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_links_proto_msgTypes[12]
+	mi := &file_reckon_v1_links_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -898,7 +1123,7 @@ func (x *DeleteLinkRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLinkRequest.ProtoReflect.Descriptor instead.
 func (*DeleteLinkRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_links_proto_rawDescGZIP(), []int{12}
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *DeleteLinkRequest) GetName() string {
@@ -925,7 +1150,7 @@ type DeleteLinkResponse struct {
 
 func (x *DeleteLinkResponse) Reset() {
 	*x = DeleteLinkResponse{}
-	mi := &file_reckon_v1_links_proto_msgTypes[13]
+	mi := &file_reckon_v1_links_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -937,7 +1162,7 @@ func (x *DeleteLinkResponse) String() string {
 func (*DeleteLinkResponse) ProtoMessage() {}
 
 func (x *DeleteLinkResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_links_proto_msgTypes[13]
+	mi := &file_reckon_v1_links_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -950,7 +1175,7 @@ func (x *DeleteLinkResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteLinkResponse.ProtoReflect.Descriptor instead.
 func (*DeleteLinkResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_links_proto_rawDescGZIP(), []int{13}
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *DeleteLinkResponse) GetStreamDeleted() bool {
@@ -969,7 +1194,7 @@ type LinkInfoRequest struct {
 
 func (x *LinkInfoRequest) Reset() {
 	*x = LinkInfoRequest{}
-	mi := &file_reckon_v1_links_proto_msgTypes[14]
+	mi := &file_reckon_v1_links_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -981,7 +1206,7 @@ func (x *LinkInfoRequest) String() string {
 func (*LinkInfoRequest) ProtoMessage() {}
 
 func (x *LinkInfoRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_links_proto_msgTypes[14]
+	mi := &file_reckon_v1_links_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -994,7 +1219,7 @@ func (x *LinkInfoRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkInfoRequest.ProtoReflect.Descriptor instead.
 func (*LinkInfoRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_links_proto_rawDescGZIP(), []int{14}
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{18}
 }
 
 func (x *LinkInfoRequest) GetName() string {
@@ -1024,7 +1249,7 @@ type LinkInfoResponse struct {
 
 func (x *LinkInfoResponse) Reset() {
 	*x = LinkInfoResponse{}
-	mi := &file_reckon_v1_links_proto_msgTypes[15]
+	mi := &file_reckon_v1_links_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1036,7 +1261,7 @@ func (x *LinkInfoResponse) String() string {
 func (*LinkInfoResponse) ProtoMessage() {}
 
 func (x *LinkInfoResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_links_proto_msgTypes[15]
+	mi := &file_reckon_v1_links_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1049,7 +1274,7 @@ func (x *LinkInfoResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use LinkInfoResponse.ProtoReflect.Descriptor instead.
 func (*LinkInfoResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_links_proto_rawDescGZIP(), []int{15}
+	return file_reckon_v1_links_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *LinkInfoResponse) GetLink() *Link {
@@ -1098,7 +1323,7 @@ var File_reckon_v1_links_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_links_proto_rawDesc = "" +
 	"\n" +
-	"\x15reckon/v1/links.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\x8c\x02\n" +
+	"\x15reckon/v1/links.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\xad\x02\n" +
 	"\x0eLinkDefinition\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\tstream_id\x18\x02 \x01(\tH\x00R\bstreamId\x12\x1a\n" +
@@ -1110,8 +1335,11 @@ const file_reckon_v1_links_proto_rawDesc = "" +
 	"\n" +
 	"age_ms_max\x18\b \x01(\x04R\bageMsMax\x12\x1d\n" +
 	"\n" +
-	"events_max\x18\t \x01(\x04R\teventsMaxB\b\n" +
-	"\x06source\"\xdc\x03\n" +
+	"events_max\x18\t \x01(\x04R\teventsMax\x12\x1f\n" +
+	"\vskip_failed\x18\n" +
+	" \x01(\bR\n" +
+	"skipFailedB\b\n" +
+	"\x06source\"\x9e\x04\n" +
 	"\x04Link\x129\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2\x19.reckon.v1.LinkDefinitionR\n" +
@@ -1128,20 +1356,36 @@ const file_reckon_v1_links_proto_rawDesc = "" +
 	"\x13last_event_epoch_us\x18\n" +
 	" \x01(\x04R\x10lastEventEpochUs\x12\x1d\n" +
 	"\n" +
-	"last_error\x18\v \x01(\tR\tlastErrorB\x10\n" +
+	"last_error\x18\v \x01(\tR\tlastError\x12,\n" +
+	"\x0ffailed_position\x18\f \x01(\x04H\x02R\x0efailedPosition\x88\x01\x01B\x10\n" +
 	"\x0e_next_positionB\x16\n" +
-	"\x14_last_event_position\"d\n" +
+	"\x14_last_event_positionB\x12\n" +
+	"\x10_failed_position\"\x91\x01\n" +
 	"\x11CreateLinkRequest\x129\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2\x19.reckon.v1.LinkDefinitionR\n" +
 	"definition\x12\x14\n" +
-	"\x05start\x18\x02 \x01(\bR\x05start\"\xc4\x01\n" +
+	"\x05start\x18\x02 \x01(\bR\x05start\x12+\n" +
+	"\x11accept_incomplete\x18\x03 \x01(\bR\x10acceptIncomplete\"\xb3\x01\n" +
 	"\x12CreateLinkResponse\x12#\n" +
 	"\x04link\x18\x01 \x01(\v2\x0f.reckon.v1.LinkR\x04link\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\bR\acreated\x122\n" +
-	"\aremoved\x18\x03 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\x12%\n" +
-	"\x0eearlier_events\x18\x04 \x01(\x04R\rearlierEvents\x12\x14\n" +
-	"\x05doubt\x18\x05 \x01(\bR\x05doubt\"$\n" +
+	"\aremoved\x18\x03 \x01(\v2\x18.reckon.v1.RemovedEventsR\aremoved\x12\x14\n" +
+	"\x05doubt\x18\x05 \x01(\bR\x05doubtJ\x04\b\x04\x10\x05R\x0eearlier_events\"N\n" +
+	"\x11UpdateLinkRequest\x129\n" +
+	"\n" +
+	"definition\x18\x01 \x01(\v2\x19.reckon.v1.LinkDefinitionR\n" +
+	"definition\"S\n" +
+	"\x12UpdateLinkResponse\x12#\n" +
+	"\x04link\x18\x01 \x01(\v2\x0f.reckon.v1.LinkR\x04link\x12\x18\n" +
+	"\aupdated\x18\x02 \x01(\bR\aupdated\"X\n" +
+	"\x14SkipLinkEventRequest\x12\x12\n" +
+	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1f\n" +
+	"\bposition\x18\x02 \x01(\x04H\x00R\bposition\x88\x01\x01B\v\n" +
+	"\t_position\"V\n" +
+	"\x15SkipLinkEventResponse\x12#\n" +
+	"\x04link\x18\x01 \x01(\v2\x0f.reckon.v1.LinkR\x04link\x12\x18\n" +
+	"\askipped\x18\x02 \x01(\bR\askipped\"$\n" +
 	"\x0eGetLinkRequest\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\"6\n" +
 	"\x0fGetLinkResponse\x12#\n" +
@@ -1179,9 +1423,13 @@ const file_reckon_v1_links_proto_rawDesc = "" +
 	"\x17LINK_STATUS_UNSPECIFIED\x10\x00\x12\x17\n" +
 	"\x13LINK_STATUS_RUNNING\x10\x01\x12\x17\n" +
 	"\x13LINK_STATUS_STOPPED\x10\x02\x12\x15\n" +
-	"\x11LINK_STATUS_ERROR\x10\x032\xd9\x04\n" +
+	"\x11LINK_STATUS_ERROR\x10\x032\x93\x06\n" +
 	"\x05Links\x12Y\n" +
 	"\x06Create\x12\x1c.reckon.v1.CreateLinkRequest\x1a\x1d.reckon.v1.CreateLinkResponse\"\x12\xb2\x85\x1c\n" +
+	"link/write\xb8\x85\x1c\x01\x12Y\n" +
+	"\x06Update\x12\x1c.reckon.v1.UpdateLinkRequest\x1a\x1d.reckon.v1.UpdateLinkResponse\"\x12\xb2\x85\x1c\n" +
+	"link/write\xb8\x85\x1c\x01\x12]\n" +
+	"\x04Skip\x12\x1f.reckon.v1.SkipLinkEventRequest\x1a .reckon.v1.SkipLinkEventResponse\"\x12\xb2\x85\x1c\n" +
 	"link/write\xb8\x85\x1c\x01\x12K\n" +
 	"\x03Get\x12\x19.reckon.v1.GetLinkRequest\x1a\x1a.reckon.v1.GetLinkResponse\"\r\xb2\x85\x1c\tlink/read\x12P\n" +
 	"\x04List\x12\x1b.reckon.v1.ListLinksRequest\x1a\x1c.reckon.v1.ListLinksResponse\"\r\xb2\x85\x1c\tlink/read\x12V\n" +
@@ -1208,59 +1456,70 @@ func file_reckon_v1_links_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_links_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
-var file_reckon_v1_links_proto_msgTypes = make([]protoimpl.MessageInfo, 16)
+var file_reckon_v1_links_proto_msgTypes = make([]protoimpl.MessageInfo, 20)
 var file_reckon_v1_links_proto_goTypes = []any{
-	(LinkStatus)(0),            // 0: reckon.v1.LinkStatus
-	(*LinkDefinition)(nil),     // 1: reckon.v1.LinkDefinition
-	(*Link)(nil),               // 2: reckon.v1.Link
-	(*CreateLinkRequest)(nil),  // 3: reckon.v1.CreateLinkRequest
-	(*CreateLinkResponse)(nil), // 4: reckon.v1.CreateLinkResponse
-	(*GetLinkRequest)(nil),     // 5: reckon.v1.GetLinkRequest
-	(*GetLinkResponse)(nil),    // 6: reckon.v1.GetLinkResponse
-	(*ListLinksRequest)(nil),   // 7: reckon.v1.ListLinksRequest
-	(*ListLinksResponse)(nil),  // 8: reckon.v1.ListLinksResponse
-	(*StartLinkRequest)(nil),   // 9: reckon.v1.StartLinkRequest
-	(*StartLinkResponse)(nil),  // 10: reckon.v1.StartLinkResponse
-	(*StopLinkRequest)(nil),    // 11: reckon.v1.StopLinkRequest
-	(*StopLinkResponse)(nil),   // 12: reckon.v1.StopLinkResponse
-	(*DeleteLinkRequest)(nil),  // 13: reckon.v1.DeleteLinkRequest
-	(*DeleteLinkResponse)(nil), // 14: reckon.v1.DeleteLinkResponse
-	(*LinkInfoRequest)(nil),    // 15: reckon.v1.LinkInfoRequest
-	(*LinkInfoResponse)(nil),   // 16: reckon.v1.LinkInfoResponse
-	(*RemovedEvents)(nil),      // 17: reckon.v1.RemovedEvents
+	(LinkStatus)(0),               // 0: reckon.v1.LinkStatus
+	(*LinkDefinition)(nil),        // 1: reckon.v1.LinkDefinition
+	(*Link)(nil),                  // 2: reckon.v1.Link
+	(*CreateLinkRequest)(nil),     // 3: reckon.v1.CreateLinkRequest
+	(*CreateLinkResponse)(nil),    // 4: reckon.v1.CreateLinkResponse
+	(*UpdateLinkRequest)(nil),     // 5: reckon.v1.UpdateLinkRequest
+	(*UpdateLinkResponse)(nil),    // 6: reckon.v1.UpdateLinkResponse
+	(*SkipLinkEventRequest)(nil),  // 7: reckon.v1.SkipLinkEventRequest
+	(*SkipLinkEventResponse)(nil), // 8: reckon.v1.SkipLinkEventResponse
+	(*GetLinkRequest)(nil),        // 9: reckon.v1.GetLinkRequest
+	(*GetLinkResponse)(nil),       // 10: reckon.v1.GetLinkResponse
+	(*ListLinksRequest)(nil),      // 11: reckon.v1.ListLinksRequest
+	(*ListLinksResponse)(nil),     // 12: reckon.v1.ListLinksResponse
+	(*StartLinkRequest)(nil),      // 13: reckon.v1.StartLinkRequest
+	(*StartLinkResponse)(nil),     // 14: reckon.v1.StartLinkResponse
+	(*StopLinkRequest)(nil),       // 15: reckon.v1.StopLinkRequest
+	(*StopLinkResponse)(nil),      // 16: reckon.v1.StopLinkResponse
+	(*DeleteLinkRequest)(nil),     // 17: reckon.v1.DeleteLinkRequest
+	(*DeleteLinkResponse)(nil),    // 18: reckon.v1.DeleteLinkResponse
+	(*LinkInfoRequest)(nil),       // 19: reckon.v1.LinkInfoRequest
+	(*LinkInfoResponse)(nil),      // 20: reckon.v1.LinkInfoResponse
+	(*RemovedEvents)(nil),         // 21: reckon.v1.RemovedEvents
 }
 var file_reckon_v1_links_proto_depIdxs = []int32{
 	1,  // 0: reckon.v1.Link.definition:type_name -> reckon.v1.LinkDefinition
 	0,  // 1: reckon.v1.Link.status:type_name -> reckon.v1.LinkStatus
 	1,  // 2: reckon.v1.CreateLinkRequest.definition:type_name -> reckon.v1.LinkDefinition
 	2,  // 3: reckon.v1.CreateLinkResponse.link:type_name -> reckon.v1.Link
-	17, // 4: reckon.v1.CreateLinkResponse.removed:type_name -> reckon.v1.RemovedEvents
-	2,  // 5: reckon.v1.GetLinkResponse.link:type_name -> reckon.v1.Link
-	2,  // 6: reckon.v1.ListLinksResponse.links:type_name -> reckon.v1.Link
-	2,  // 7: reckon.v1.StartLinkResponse.link:type_name -> reckon.v1.Link
-	17, // 8: reckon.v1.StartLinkResponse.removed:type_name -> reckon.v1.RemovedEvents
-	2,  // 9: reckon.v1.StopLinkResponse.link:type_name -> reckon.v1.Link
-	2,  // 10: reckon.v1.LinkInfoResponse.link:type_name -> reckon.v1.Link
-	17, // 11: reckon.v1.LinkInfoResponse.removed:type_name -> reckon.v1.RemovedEvents
-	3,  // 12: reckon.v1.Links.Create:input_type -> reckon.v1.CreateLinkRequest
-	5,  // 13: reckon.v1.Links.Get:input_type -> reckon.v1.GetLinkRequest
-	7,  // 14: reckon.v1.Links.List:input_type -> reckon.v1.ListLinksRequest
-	9,  // 15: reckon.v1.Links.Start:input_type -> reckon.v1.StartLinkRequest
-	11, // 16: reckon.v1.Links.Stop:input_type -> reckon.v1.StopLinkRequest
-	13, // 17: reckon.v1.Links.Delete:input_type -> reckon.v1.DeleteLinkRequest
-	15, // 18: reckon.v1.Links.Info:input_type -> reckon.v1.LinkInfoRequest
-	4,  // 19: reckon.v1.Links.Create:output_type -> reckon.v1.CreateLinkResponse
-	6,  // 20: reckon.v1.Links.Get:output_type -> reckon.v1.GetLinkResponse
-	8,  // 21: reckon.v1.Links.List:output_type -> reckon.v1.ListLinksResponse
-	10, // 22: reckon.v1.Links.Start:output_type -> reckon.v1.StartLinkResponse
-	12, // 23: reckon.v1.Links.Stop:output_type -> reckon.v1.StopLinkResponse
-	14, // 24: reckon.v1.Links.Delete:output_type -> reckon.v1.DeleteLinkResponse
-	16, // 25: reckon.v1.Links.Info:output_type -> reckon.v1.LinkInfoResponse
-	19, // [19:26] is the sub-list for method output_type
-	12, // [12:19] is the sub-list for method input_type
-	12, // [12:12] is the sub-list for extension type_name
-	12, // [12:12] is the sub-list for extension extendee
-	0,  // [0:12] is the sub-list for field type_name
+	21, // 4: reckon.v1.CreateLinkResponse.removed:type_name -> reckon.v1.RemovedEvents
+	1,  // 5: reckon.v1.UpdateLinkRequest.definition:type_name -> reckon.v1.LinkDefinition
+	2,  // 6: reckon.v1.UpdateLinkResponse.link:type_name -> reckon.v1.Link
+	2,  // 7: reckon.v1.SkipLinkEventResponse.link:type_name -> reckon.v1.Link
+	2,  // 8: reckon.v1.GetLinkResponse.link:type_name -> reckon.v1.Link
+	2,  // 9: reckon.v1.ListLinksResponse.links:type_name -> reckon.v1.Link
+	2,  // 10: reckon.v1.StartLinkResponse.link:type_name -> reckon.v1.Link
+	21, // 11: reckon.v1.StartLinkResponse.removed:type_name -> reckon.v1.RemovedEvents
+	2,  // 12: reckon.v1.StopLinkResponse.link:type_name -> reckon.v1.Link
+	2,  // 13: reckon.v1.LinkInfoResponse.link:type_name -> reckon.v1.Link
+	21, // 14: reckon.v1.LinkInfoResponse.removed:type_name -> reckon.v1.RemovedEvents
+	3,  // 15: reckon.v1.Links.Create:input_type -> reckon.v1.CreateLinkRequest
+	5,  // 16: reckon.v1.Links.Update:input_type -> reckon.v1.UpdateLinkRequest
+	7,  // 17: reckon.v1.Links.Skip:input_type -> reckon.v1.SkipLinkEventRequest
+	9,  // 18: reckon.v1.Links.Get:input_type -> reckon.v1.GetLinkRequest
+	11, // 19: reckon.v1.Links.List:input_type -> reckon.v1.ListLinksRequest
+	13, // 20: reckon.v1.Links.Start:input_type -> reckon.v1.StartLinkRequest
+	15, // 21: reckon.v1.Links.Stop:input_type -> reckon.v1.StopLinkRequest
+	17, // 22: reckon.v1.Links.Delete:input_type -> reckon.v1.DeleteLinkRequest
+	19, // 23: reckon.v1.Links.Info:input_type -> reckon.v1.LinkInfoRequest
+	4,  // 24: reckon.v1.Links.Create:output_type -> reckon.v1.CreateLinkResponse
+	6,  // 25: reckon.v1.Links.Update:output_type -> reckon.v1.UpdateLinkResponse
+	8,  // 26: reckon.v1.Links.Skip:output_type -> reckon.v1.SkipLinkEventResponse
+	10, // 27: reckon.v1.Links.Get:output_type -> reckon.v1.GetLinkResponse
+	12, // 28: reckon.v1.Links.List:output_type -> reckon.v1.ListLinksResponse
+	14, // 29: reckon.v1.Links.Start:output_type -> reckon.v1.StartLinkResponse
+	16, // 30: reckon.v1.Links.Stop:output_type -> reckon.v1.StopLinkResponse
+	18, // 31: reckon.v1.Links.Delete:output_type -> reckon.v1.DeleteLinkResponse
+	20, // 32: reckon.v1.Links.Info:output_type -> reckon.v1.LinkInfoResponse
+	24, // [24:33] is the sub-list for method output_type
+	15, // [15:24] is the sub-list for method input_type
+	15, // [15:15] is the sub-list for extension type_name
+	15, // [15:15] is the sub-list for extension extendee
+	0,  // [0:15] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_links_proto_init() }
@@ -1276,13 +1535,14 @@ func file_reckon_v1_links_proto_init() {
 		(*LinkDefinition_All)(nil),
 	}
 	file_reckon_v1_links_proto_msgTypes[1].OneofWrappers = []any{}
+	file_reckon_v1_links_proto_msgTypes[6].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_links_proto_rawDesc), len(file_reckon_v1_links_proto_rawDesc)),
 			NumEnums:      1,
-			NumMessages:   16,
+			NumMessages:   20,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -19,6 +19,8 @@ const _ = grpc.SupportPackageIsVersion9
 
 const (
 	Links_Create_FullMethodName = "/reckon.v1.Links/Create"
+	Links_Update_FullMethodName = "/reckon.v1.Links/Update"
+	Links_Skip_FullMethodName   = "/reckon.v1.Links/Skip"
 	Links_Get_FullMethodName    = "/reckon.v1.Links/Get"
 	Links_List_FullMethodName   = "/reckon.v1.Links/List"
 	Links_Start_FullMethodName  = "/reckon.v1.Links/Start"
@@ -32,14 +34,22 @@ const (
 // For semantics around ctx use and closing/ending streaming RPCs, please refer to https://pkg.go.dev/google.golang.org/grpc/?tab=doc#ClientConn.NewStream.
 //
 // A link derives the stream `$link:<name>` from the events of other streams, with a filter and a transform. It processes
-// each source event exactly once and in order, also across crashes and leader changes.
+// each source event exactly once and in order, also across crashes and leader changes. It stops at an event that it
+// cannot process, until that event is skipped or the link is updated.
 //
 // Any node accepts every call. Needs feature level 5: until the store has it, every call is refused with FEATURE_LEVEL.
 type LinksClient interface {
 	// Creates a link. Changes nothing if it exists with the same definition; another definition is refused with
-	// LINK_EXISTS. Also needs the rights `stream/read` on the source and `stream/append` on the link's stream, and with
-	// retention `stream/delete` on that stream.
+	// LINK_EXISTS. A new link is refused with LINK_STREAM_EXISTS while the stream of an earlier link with its name exists,
+	// and with EVENTS_MISSING if its backfill would lack removed events. Also needs the rights `stream/read` on the source
+	// and `stream/append` on the link's stream, and with retention `stream/delete` on that stream.
 	Create(ctx context.Context, in *CreateLinkRequest, opts ...grpc.CallOption) (*CreateLinkResponse, error)
+	// Replaces the definition of a link, from its checkpoint on. The derived events stay. Safe to repeat. Needs feature
+	// level 10, and the same rights as Create.
+	Update(ctx context.Context, in *UpdateLinkRequest, opts ...grpc.CallOption) (*UpdateLinkResponse, error)
+	// Skips the event at which a link has failed, and counts it. Safe to repeat: it skips only the named position. Also
+	// needs `stream/append` on its stream.
+	Skip(ctx context.Context, in *SkipLinkEventRequest, opts ...grpc.CallOption) (*SkipLinkEventResponse, error)
 	// Returns a link with its status and counters.
 	Get(ctx context.Context, in *GetLinkRequest, opts ...grpc.CallOption) (*GetLinkResponse, error)
 	// Returns all links. A store has at most 256.
@@ -67,6 +77,26 @@ func (c *linksClient) Create(ctx context.Context, in *CreateLinkRequest, opts ..
 	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
 	out := new(CreateLinkResponse)
 	err := c.cc.Invoke(ctx, Links_Create_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *linksClient) Update(ctx context.Context, in *UpdateLinkRequest, opts ...grpc.CallOption) (*UpdateLinkResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(UpdateLinkResponse)
+	err := c.cc.Invoke(ctx, Links_Update_FullMethodName, in, out, cOpts...)
+	if err != nil {
+		return nil, err
+	}
+	return out, nil
+}
+
+func (c *linksClient) Skip(ctx context.Context, in *SkipLinkEventRequest, opts ...grpc.CallOption) (*SkipLinkEventResponse, error) {
+	cOpts := append([]grpc.CallOption{grpc.StaticMethod()}, opts...)
+	out := new(SkipLinkEventResponse)
+	err := c.cc.Invoke(ctx, Links_Skip_FullMethodName, in, out, cOpts...)
 	if err != nil {
 		return nil, err
 	}
@@ -138,14 +168,22 @@ func (c *linksClient) Info(ctx context.Context, in *LinkInfoRequest, opts ...grp
 // for forward compatibility.
 //
 // A link derives the stream `$link:<name>` from the events of other streams, with a filter and a transform. It processes
-// each source event exactly once and in order, also across crashes and leader changes.
+// each source event exactly once and in order, also across crashes and leader changes. It stops at an event that it
+// cannot process, until that event is skipped or the link is updated.
 //
 // Any node accepts every call. Needs feature level 5: until the store has it, every call is refused with FEATURE_LEVEL.
 type LinksServer interface {
 	// Creates a link. Changes nothing if it exists with the same definition; another definition is refused with
-	// LINK_EXISTS. Also needs the rights `stream/read` on the source and `stream/append` on the link's stream, and with
-	// retention `stream/delete` on that stream.
+	// LINK_EXISTS. A new link is refused with LINK_STREAM_EXISTS while the stream of an earlier link with its name exists,
+	// and with EVENTS_MISSING if its backfill would lack removed events. Also needs the rights `stream/read` on the source
+	// and `stream/append` on the link's stream, and with retention `stream/delete` on that stream.
 	Create(context.Context, *CreateLinkRequest) (*CreateLinkResponse, error)
+	// Replaces the definition of a link, from its checkpoint on. The derived events stay. Safe to repeat. Needs feature
+	// level 10, and the same rights as Create.
+	Update(context.Context, *UpdateLinkRequest) (*UpdateLinkResponse, error)
+	// Skips the event at which a link has failed, and counts it. Safe to repeat: it skips only the named position. Also
+	// needs `stream/append` on its stream.
+	Skip(context.Context, *SkipLinkEventRequest) (*SkipLinkEventResponse, error)
 	// Returns a link with its status and counters.
 	Get(context.Context, *GetLinkRequest) (*GetLinkResponse, error)
 	// Returns all links. A store has at most 256.
@@ -171,6 +209,12 @@ type UnimplementedLinksServer struct{}
 
 func (UnimplementedLinksServer) Create(context.Context, *CreateLinkRequest) (*CreateLinkResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Create not implemented")
+}
+func (UnimplementedLinksServer) Update(context.Context, *UpdateLinkRequest) (*UpdateLinkResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Update not implemented")
+}
+func (UnimplementedLinksServer) Skip(context.Context, *SkipLinkEventRequest) (*SkipLinkEventResponse, error) {
+	return nil, status.Error(codes.Unimplemented, "method Skip not implemented")
 }
 func (UnimplementedLinksServer) Get(context.Context, *GetLinkRequest) (*GetLinkResponse, error) {
 	return nil, status.Error(codes.Unimplemented, "method Get not implemented")
@@ -225,6 +269,42 @@ func _Links_Create_Handler(srv interface{}, ctx context.Context, dec func(interf
 	}
 	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
 		return srv.(LinksServer).Create(ctx, req.(*CreateLinkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Links_Update_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(UpdateLinkRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LinksServer).Update(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Links_Update_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LinksServer).Update(ctx, req.(*UpdateLinkRequest))
+	}
+	return interceptor(ctx, in, info, handler)
+}
+
+func _Links_Skip_Handler(srv interface{}, ctx context.Context, dec func(interface{}) error, interceptor grpc.UnaryServerInterceptor) (interface{}, error) {
+	in := new(SkipLinkEventRequest)
+	if err := dec(in); err != nil {
+		return nil, err
+	}
+	if interceptor == nil {
+		return srv.(LinksServer).Skip(ctx, in)
+	}
+	info := &grpc.UnaryServerInfo{
+		Server:     srv,
+		FullMethod: Links_Skip_FullMethodName,
+	}
+	handler := func(ctx context.Context, req interface{}) (interface{}, error) {
+		return srv.(LinksServer).Skip(ctx, req.(*SkipLinkEventRequest))
 	}
 	return interceptor(ctx, in, info, handler)
 }
@@ -347,6 +427,14 @@ var Links_ServiceDesc = grpc.ServiceDesc{
 		{
 			MethodName: "Create",
 			Handler:    _Links_Create_Handler,
+		},
+		{
+			MethodName: "Update",
+			Handler:    _Links_Update_Handler,
+		},
+		{
+			MethodName: "Skip",
+			Handler:    _Links_Skip_Handler,
 		},
 		{
 			MethodName: "Get",

@@ -3726,7 +3726,9 @@ type ChangedLink struct {
 	state      protoimpl.MessageState `protogen:"open.v1"`
 	Definition *LinkDefinition        `protobuf:"bytes,1,opt,name=definition,proto3" json:"definition,omitempty"`
 	// False: the link is stopped.
-	Started       bool `protobuf:"varint,2,opt,name=started,proto3" json:"started,omitempty"`
+	Started bool `protobuf:"varint,2,opt,name=started,proto3" json:"started,omitempty"`
+	// The change has replaced the definition, and has not started or stopped the link.
+	Redefined     bool `protobuf:"varint,3,opt,name=redefined,proto3" json:"redefined,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -3771,6 +3773,13 @@ func (x *ChangedLink) GetDefinition() *LinkDefinition {
 func (x *ChangedLink) GetStarted() bool {
 	if x != nil {
 		return x.Started
+	}
+	return false
+}
+
+func (x *ChangedLink) GetRedefined() bool {
+	if x != nil {
+		return x.Redefined
 	}
 	return false
 }
@@ -4105,12 +4114,13 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\tscavenged\x18\b \x03(\v2\x15.reckon.v1.StreamInfoR\tscavenged\x12*\n" +
 	"\x04link\x18\t \x01(\v2\x16.reckon.v1.ChangedLinkR\x04link\x12)\n" +
 	"\x06schema\x18\n" +
-	" \x01(\v2\x11.reckon.v1.SchemaR\x06schema\"b\n" +
+	" \x01(\v2\x11.reckon.v1.SchemaR\x06schema\"\x80\x01\n" +
 	"\vChangedLink\x129\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2\x19.reckon.v1.LinkDefinitionR\n" +
 	"definition\x12\x18\n" +
-	"\astarted\x18\x02 \x01(\bR\astarted\"K\n" +
+	"\astarted\x18\x02 \x01(\bR\astarted\x12\x1c\n" +
+	"\tredefined\x18\x03 \x01(\bR\tredefined\"K\n" +
 	"\x10ChangedSnapshots\x12\x1b\n" +
 	"\tstream_id\x18\x01 \x01(\tR\bstreamId\x12\x1a\n" +
 	"\bversions\x18\x02 \x03(\x04R\bversions*U\n" +

@@ -44,7 +44,7 @@ struct Included {
     /// Include snapshots: saved or deleted.
     #[arg(long)]
     snapshots: bool,
-    /// Include links: created, started, stopped or deleted.
+    /// Include links: created, updated, started, stopped or deleted.
     #[arg(long)]
     links: bool,
     /// Include schemas: a version is registered, the enforcement is changed, or all versions are deleted.
@@ -65,11 +65,30 @@ struct Printed<'a> {
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 enum Subject<'a> {
-    Stream { stream: &'a str, first_version: i64, last_version: i64, events: u64 },
-    Subscription { subscription: &'a str },
-    Snapshots { snapshots_of: &'a str, versions: &'a [u64] },
-    Link { link: &'a str, started: bool },
-    Schema { schema: &'a str, version: u32, enforcement: &'static str },
+    Stream {
+        stream: &'a str,
+        first_version: i64,
+        last_version: i64,
+        events: u64,
+    },
+    Subscription {
+        subscription: &'a str,
+    },
+    Snapshots {
+        snapshots_of: &'a str,
+        versions: &'a [u64],
+    },
+    Link {
+        link: &'a str,
+        started: bool,
+        #[serde(skip)]
+        redefined: bool,
+    },
+    Schema {
+        schema: &'a str,
+        version: u32,
+        enforcement: &'static str,
+    },
 }
 
 impl Watch {
@@ -140,7 +159,11 @@ impl<'a> Subject<'a> {
             .iter()
             .map(|it| Self::Snapshots { snapshots_of: &it.stream_id, versions: &it.versions });
         let link = notice.link.iter().filter_map(|it| {
-            Some(Self::Link { link: &it.definition.as_ref()?.name, started: it.started })
+            Some(Self::Link {
+                link: &it.definition.as_ref()?.name,
+                started: it.started,
+                redefined: it.redefined,
+            })
         });
         let schema = notice.schema.iter().map(|it| Self::Schema {
             schema: &it.event_type,
@@ -156,8 +179,8 @@ impl<'a> Subject<'a> {
             (v1::Change::Created, Self::Snapshots { .. }) => "saved",
             (v1::Change::Created, _) => "created",
             (v1::Change::Updated, Self::Stream { .. }) => "truncated",
-            (v1::Change::Updated, Self::Link { started: true, .. }) => "started",
-            (v1::Change::Updated, Self::Link { started: false, .. }) => "stopped",
+            (v1::Change::Updated, Self::Link { started: true, redefined: false, .. }) => "started",
+            (v1::Change::Updated, Self::Link { started: false, redefined: false, .. }) => "stopped",
             (v1::Change::Updated, _) => "updated",
             (v1::Change::Deleted, _) => "deleted",
             (v1::Change::Tombstoned, _) => "tombstoned",
@@ -258,6 +281,7 @@ mod tests {
             link: Some(v1::ChangedLink {
                 definition: Some(v1::LinkDefinition { name: name(), ..Default::default() }),
                 started: false,
+                redefined: false,
             }),
             schema: Some(v1::Schema { event_type: name(), version: 2, ..Default::default() }),
             ..Default::default()

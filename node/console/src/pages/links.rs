@@ -57,12 +57,16 @@ pub(crate) async fn show(console: Console, query: Query) -> Result<Page, Failure
     };
     let body = html! {
         (lag::part(&query, "/link", info.is_some(), &figures))
-        @if !state.last_error.is_empty() { (notice(format!("Last error: {}", state.last_error))) }
+        @if !state.last_error.is_empty() {
+            @let label = if state.status() == v1::LinkStatus::Error { "No progress" } else { "Last error" };
+            (notice(format!("{label}: {}", state.last_error)))
+        }
         h2 { "Definition" }
         dl.card.facts {
             (fact("Source", source(&definition)))
             (fact("Derived stream", link("/stream", "name", &state.link_stream)))
             (fact("Backfill", if definition.backfill { "yes" } else { "no" }))
+            (fact("Failed events", if definition.skip_failed { "are skipped" } else { "stop the link" }))
             @if definition.age_ms_max > 0 { (fact("Maximum age", duration(definition.age_ms_max))) }
             @if definition.events_max > 0 { (fact("Maximum events", count(definition.events_max))) }
             (fact("Created", time(state.created_at_us)))

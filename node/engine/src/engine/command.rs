@@ -35,7 +35,7 @@ use super::import::{ImportCommand, ImportMode};
 use super::incarnation::IncarnationCommand;
 use super::keys::KeyCommand;
 use super::level::FeatureLevel;
-use super::links::LinkCommand;
+use super::links::{KIND_UPDATE_LINK, LinkCommand};
 use super::query::{ACCEPTS_INCOMPLETE, AppendCondition};
 use super::scavenging::Scavenge;
 use super::schemas::SchemaCommand;
@@ -194,6 +194,7 @@ pub fn level_needed(command: &[u8]) -> FeatureLevel {
         Some(&KIND_IMPORT) if command.get(2) == Some(&(ImportMode::PreserveWhole as u8)) => {
             FeatureLevel::MOVES
         }
+        Some(&KIND_LINK) if command.get(2) == Some(&KIND_UPDATE_LINK) => FeatureLevel::LINK_UPDATES,
         Some(KIND_RELEASE..) => FeatureLevel::HOLDS,
         Some(&KIND_INCARNATION) => FeatureLevel::SEALED_KEYS,
         Some(KIND_STAMPED..KIND_INCARNATION) => FeatureLevel::DATA,

@@ -48,8 +48,19 @@ pub enum DefinitionChange {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(untagged)]
 pub enum Defined {
-    Link { name: String, running: bool },
-    Schema { event_type: String, version: u32, enforcement: Enforcement, registered_at_us: u64 },
+    Link {
+        name: String,
+        running: bool,
+        /// The change has replaced the definition.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        redefined: bool,
+    },
+    Schema {
+        event_type: String,
+        version: u32,
+        enforcement: Enforcement,
+        registered_at_us: u64,
+    },
 }
 
 impl DefinitionChange {

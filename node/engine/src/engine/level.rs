@@ -70,6 +70,8 @@ impl FeatureLevel {
     pub const MOVES: Self = Self::COMPARED_HEADS;
     /// Adds exact traces of removed events, and append conditions that these events fail.
     pub const EXACT_TRACES: Self = Self(10);
+    /// The same level adds updates of links, and refuses a new link whose stream exists.
+    pub const LINK_UPDATES: Self = Self::EXACT_TRACES;
     /// The highest level that this program supports.
     pub const NEWEST: Self = Self::EXACT_TRACES;
 

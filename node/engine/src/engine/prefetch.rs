@@ -66,6 +66,9 @@ fn read_for(command: &Command, layers: &Layers) -> Result<(), ReadError> {
         Command::Link(LinkCommand::Delete { name, with_stream: true }) => {
             read_for_deletion(&link_stream(name), layers)
         }
+        Command::Link(LinkCommand::Create { name, .. }) => {
+            layers.head(&link_stream(name)).map(drop)
+        }
         Command::Link(command) => {
             command.records().iter().try_for_each(|record| read_for_record(record, layers))
         }

@@ -6,10 +6,13 @@ use std::sync::Arc;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_delivery::interests::Interests;
+use reckon_delivery::links::definition::compile_source;
+use reckon_delivery::links::failure::{FailedEvent, LinkFailure};
 use reckon_delivery::links::lag::Lag;
 use reckon_delivery::links::linker::Linker;
+use reckon_delivery::source::Start;
 use reckon_engine::engine::links::{LinkCommand, LinkOutcome, LinkRefusal, LinkState, link_stream};
-use reckon_engine::engine::{Command, FeatureLevel, Outcome};
+use reckon_engine::engine::{Command, FeatureLevel, Outcome, StreamState};
 use reckon_requests::admission::{Admission, read_state};
 use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::in_flight::InFlight;
@@ -18,7 +21,7 @@ use reckon_requests::pipeline::Pipeline;
 use reckon_requests::{leader_handlers, outcome_or_status, serve, wire};
 use tonic::Status;
 
-use crate::gaps::{Gap, link_gaps};
+use crate::gaps::{Gap, link_gaps, subscription_gaps};
 
 /// The links service of one node.
 #[derive(Debug, Clone)]
@@ -34,8 +37,13 @@ serve!(Links for LinksService, control);
 leader_handlers! {
     LinksService, since FeatureLevel::DATA, |this, leading, request|;
     create(CreateLinkRequest) -> CreateLinkResponse => this.create_here(leading, request).await;
-    get(GetLinkRequest) -> GetLinkResponse => this.get_here(&leading, &request.name);
-    list(ListLinksRequest) -> ListLinksResponse => this.list_here(&leading);
+    update(UpdateLinkRequest) -> UpdateLinkResponse => this.update_here(leading, request).await;
+    skip(SkipLinkEventRequest) -> SkipLinkEventResponse => this.skip_here(leading, request).await;
+    get(GetLinkRequest) -> GetLinkResponse => {
+        let (_, link) = this.find_with_status(&leading, &request.name).await?;
+        Ok(v1::GetLinkResponse { link: Some(link) })
+    };
+    list(ListLinksRequest) -> ListLinksResponse => this.list_here(&leading).await;
     start(StartLinkRequest) -> StartLinkResponse => {
         let state = find_link(&leading, &request.name)?;
         let Gap { removed, doubt } =
@@ -72,43 +80,85 @@ impl LinksService {
         request: v1::CreateLinkRequest,
     ) -> Result<v1::CreateLinkResponse, Status> {
         leading.require_level(FeatureLevel::DATA)?;
+        let v1::CreateLinkRequest { definition, start, accept_incomplete } = request;
+        let definition = definition.unwrap_or_default();
+        if definition.skip_failed {
+            leading.require_level(FeatureLevel::LINK_UPDATES)?;
+        }
         let slot = self.creations.enter()?;
-        let (definition, start) = (request.definition.unwrap_or_default(), request.start);
         let name = definition.name.clone();
+        let checked = definition.clone();
         let creation = (self.admission.node().environment().new_id)();
         let exists = leading.member.reader().link(&name).is_some();
         let compiling = leading.member.offload().run(move || {
-            let command = wire::create_link_command(definition, start, exists, creation);
+            let command = wire::create_link_command(checked, start, exists, creation);
             drop(slot);
             command
         });
         let command = compiling.await?;
-        let stream_id = link_stream(&name);
-        let stream = read_state(&leading.member, leading.deadline, move |reader| {
-            Ok(reader.stream(&stream_id)?.summary().map_or(0, |stream| stream.events))
-        });
-        let earlier_events = if exists { 0 } else { stream.await? };
+        if !exists {
+            check_new_link(&leading, definition, accept_incomplete).await?;
+        }
         let LinkOutcome::State { state, changed } = self.propose(&leading, command).await? else {
             return Err(wire::outcome_mismatch());
         };
         let link = self.describe(&name, &state);
         let Gap { removed, doubt } = find_removed(&leading, &link, state).await?;
-        Ok(v1::CreateLinkResponse {
-            link: Some(link),
-            created: changed,
-            removed,
-            earlier_events,
-            doubt,
-        })
+        Ok(v1::CreateLinkResponse { link: Some(link), created: changed, removed, doubt })
     }
 
-    fn get_here(&self, leading: &Leading, name: &str) -> Result<v1::GetLinkResponse, Status> {
-        let state = find_link(leading, name)?;
-        Ok(v1::GetLinkResponse { link: Some(self.describe(name, &state)) })
+    async fn update_here(
+        &self,
+        leading: Leading,
+        request: v1::UpdateLinkRequest,
+    ) -> Result<v1::UpdateLinkResponse, Status> {
+        leading.require_level(FeatureLevel::LINK_UPDATES)?;
+        let definition = request.definition.unwrap_or_default();
+        let name = definition.name.clone();
+        wire::check_link_name("definition.name", &name)?;
+        let known = find_link(&leading, &name)?;
+        let slot = self.creations.enter()?;
+        let compiling = leading.member.offload().run(move || {
+            let command = wire::update_link_command(definition, &known);
+            drop(slot);
+            command
+        });
+        let command = compiling.await?;
+        let LinkOutcome::State { changed, .. } = self.propose(&leading, command).await? else {
+            return Err(wire::outcome_mismatch());
+        };
+        let (_, link) = self.find_with_status(&leading, &name).await?;
+        Ok(v1::UpdateLinkResponse { link: Some(link), updated: changed })
     }
 
-    fn list_here(&self, leading: &Leading) -> Result<v1::ListLinksResponse, Status> {
+    async fn skip_here(
+        &self,
+        leading: Leading,
+        request: v1::SkipLinkEventRequest,
+    ) -> Result<v1::SkipLinkEventResponse, Status> {
+        let name = &request.name;
+        let position = wire::skipped_position(&request)?;
+        let (state, _) = self.find_with_status(&leading, name).await?;
+        let skipped = match self.linker.failure(name, &state) {
+            Some(LinkFailure::Event(event)) if event.position == position => {
+                let command = LinkCommand::Advance(event.skip(name.clone(), state.run));
+                self.propose(&leading, command).await? != LinkOutcome::Stale
+            }
+            _ => false,
+        };
+        if skipped {
+            self.linker.continue_after_skip(name);
+        }
+        let (state, link) = self.find_with_status(&leading, name).await?;
+        if !skipped && !FailedEvent::is_last_skipped(&state, position) {
+            return Err(wire::not_failed_at(position, &link));
+        }
+        Ok(v1::SkipLinkEventResponse { link: Some(link), skipped })
+    }
+
+    async fn list_here(&self, leading: &Leading) -> Result<v1::ListLinksResponse, Status> {
         leading.require_level(FeatureLevel::DATA)?;
+        self.linker.wait_for_status(&leading.member, None).await;
         let all = leading.member.reader().links();
         let links = all.iter().map(|(name, state)| self.describe(name, state)).collect();
         Ok(v1::ListLinksResponse { links })
@@ -148,8 +198,7 @@ impl LinksService {
         leading: Leading,
         name: String,
     ) -> Result<v1::LinkInfoResponse, Status> {
-        let state = find_link(&leading, &name)?;
-        let link = self.describe(&name, &state);
+        let (state, link) = self.find_with_status(&leading, &name).await?;
         let Gap { removed, doubt } = find_removed(&leading, &link, Arc::clone(&state)).await?;
         let reading = read_state(&leading.member, leading.deadline, move |reader| {
             let stream = reader.stream(&link.link_stream)?;
@@ -182,8 +231,19 @@ impl LinksService {
         }
     }
 
+    async fn find_with_status(
+        &self,
+        leading: &Leading,
+        name: &str,
+    ) -> Result<(Arc<LinkState>, v1::Link), Status> {
+        self.linker.wait_for_status(&leading.member, Some(name)).await;
+        let state = find_link(leading, name)?;
+        let link = self.describe(name, &state);
+        Ok((state, link))
+    }
+
     fn describe(&self, name: &str, state: &LinkState) -> v1::Link {
-        wire::link(name, state, self.linker.error(name, state.run))
+        wire::link(name, state, self.linker.failure(name, state))
     }
 }
 
@@ -192,6 +252,33 @@ fn find_link(leading: &Leading, name: &str) -> Result<Arc<LinkState>, Status> {
     wire::check_link_name("name", name)?;
     let found = leading.member.reader().link(name);
     found.ok_or_else(|| wire::link_refusal(&LinkRefusal::NotFound { name: name.to_owned() }))
+}
+
+/// Refuses a link whose stream would have events twice, or lack some.
+async fn check_new_link(
+    leading: &Leading,
+    definition: v1::LinkDefinition,
+    accept_incomplete: bool,
+) -> Result<(), Status> {
+    let checking = read_state(&leading.member, leading.deadline, move |reader| {
+        let name = definition.name.clone();
+        let has_stream = matches!(reader.stream(&link_stream(&name))?, StreamState::Live(_));
+        // An earlier attempt of this call may have created the link meanwhile.
+        if reader.link(&name).is_some() {
+            return Ok(None);
+        }
+        if has_stream {
+            return Ok(Some(wire::link_refusal(&LinkRefusal::StreamExists { name })));
+        }
+        // The filter does not count: it cannot be evaluated for a removed event.
+        let needs_all = definition.backfill && !accept_incomplete;
+        let Some(source) = compile_source(&definition).ok().filter(|_| needs_all) else {
+            return Ok(None);
+        };
+        let gap = subscription_gaps(reader, &source, Start::Beginning)?;
+        Ok(gap.removed.map(|_| wire::incomplete_backfill(&name)))
+    });
+    checking.await?.map_or(Ok(()), Err)
 }
 
 async fn find_removed(

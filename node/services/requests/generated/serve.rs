@@ -101,6 +101,8 @@ audited "/reckon.v1.Keys/ForgetLocation" forget_location(::reckon_api::v1::Forge
 (Links for $service:ty, $class:ident) => { $crate::implement_service! {
 $service, $class, links_server, Links, LinksServer;
 audited "/reckon.v1.Links/Create" create(::reckon_api::v1::CreateLinkRequest) -> ::reckon_api::v1::CreateLinkResponse;
+audited "/reckon.v1.Links/Update" update(::reckon_api::v1::UpdateLinkRequest) -> ::reckon_api::v1::UpdateLinkResponse;
+audited "/reckon.v1.Links/Skip" skip(::reckon_api::v1::SkipLinkEventRequest) -> ::reckon_api::v1::SkipLinkEventResponse;
 unary "/reckon.v1.Links/Get" get(::reckon_api::v1::GetLinkRequest) -> ::reckon_api::v1::GetLinkResponse;
 unary "/reckon.v1.Links/List" list(::reckon_api::v1::ListLinksRequest) -> ::reckon_api::v1::ListLinksResponse;
 audited "/reckon.v1.Links/Start" start(::reckon_api::v1::StartLinkRequest) -> ::reckon_api::v1::StartLinkResponse;

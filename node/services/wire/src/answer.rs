@@ -144,10 +144,10 @@ fn definition_notice(notice: DefinitionNotice) -> v1::Notice {
     let change = definition_change(change).into();
     let notice = v1::Notice { position, epoch_us, change, ..v1::Notice::default() };
     match defined {
-        Defined::Link { name, running } => {
+        Defined::Link { name, running, redefined } => {
             let definition = v1::LinkDefinition::decode(definition).unwrap_or_default();
             let definition = Some(v1::LinkDefinition { name, ..definition });
-            let link = Some(v1::ChangedLink { definition, started: running });
+            let link = Some(v1::ChangedLink { definition, started: running, redefined });
             v1::Notice { feature: v1::Feature::Links.into(), link, ..notice }
         }
         Defined::Schema { event_type, version, enforcement, registered_at_us } => {

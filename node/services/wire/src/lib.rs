@@ -45,7 +45,10 @@ pub use key::{
     key_erased, key_not_found, key_refusal, key_rule, key_rules_page, key_to_erase, requested_key,
 };
 pub use life::{delete_command, tombstone_command, truncate_command};
-pub use link::{check_link_name, create_link_command, link, link_refusal};
+pub use link::{
+    check_link_name, create_link_command, incomplete_backfill, link, link_refusal, not_failed_at,
+    skipped_position, update_link_command,
+};
 pub use range::{
     Positions, Start, Times, Versions, ambiguous, direction, limit, positions, start, times,
     versions,

@@ -22,6 +22,7 @@ use super::append;
 use crate::client_calls::{self, TestConsumer, event};
 
 const STREAM: &str = "$link:paid";
+const COPY_NUMBER: &str = "{'data': event.data.n}";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn link_begins_at_first_start_and_resumes() {
@@ -43,6 +44,10 @@ async fn link_begins_at_first_start_and_resumes() {
 
     reckon(node, &["link", "delete", "paid"]);
     assert!(reckon_fails(node, &["link", "get", "paid"]).contains("does not exist"));
+    for backfill in [true, false] {
+        let again = client.create_link(request(|link| link.backfill = backfill)).await.unwrap_err();
+        assert_eq!(again.reason(), Some(Reason::LinkStreamExists), "{again}");
+    }
     assert_eq!(source_versions(&client).await, [1, 2, 3]);
     reckon(node, &["link", "delete", "paid", "--with-stream"]);
     client.create_link(request(|_| {})).await.unwrap();
@@ -72,6 +77,95 @@ async fn events_are_derived_once_across_crashes() {
     append_numbers(&client, 2_700..2_701).await;
     assert_eq!(processed(&client, 2_701).await.failed, 0);
     assert_eq!(source_versions(&client).await, (0..2_701).collect::<Vec<u64>>());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_link_stays_failed_under_new_leader() {
+    let (mut store, client) = three_nodes(&[]).await;
+    append_with_failures(&client).await;
+    client.create_link(request(|link| link.transform = COPY_NUMBER.into())).await.unwrap();
+    client.create_link(request(|link| link.name = "other".into())).await.unwrap();
+    let leader = store.ready().await;
+    let error = reckon_fails(&store.nodes[leader], &["link", "wait", "paid"]);
+    for part in ["position 1", "the field n is missing", "link skip paid --position 1"] {
+        assert!(error.contains(part), "{error}");
+    }
+    wait_for_metric(&store.nodes[leader], "reckon_links{status=\"error\"", |links| links == 1)
+        .await;
+
+    store.nodes[leader].kill();
+    let leader = store.ready().await;
+    let link = client.link(v1::GetLinkRequest { name: "paid".into() }).await.unwrap().link.unwrap();
+    assert_eq!(link.status(), v1::LinkStatus::Error);
+    assert_eq!(link.failed_position, Some(1));
+    assert_eq!(source_versions(&client).await, [0]);
+    reckon(&store.nodes[leader], &["link", "wait", "other"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn skip_passes_only_the_named_event() {
+    let (store, client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    append_with_failures(&client).await;
+    client.create_link(request(|link| link.transform = COPY_NUMBER.into())).await.unwrap();
+    reckon_fails(node, &["link", "wait", "paid"]);
+    let skip = |position| {
+        client.skip_link_event(v1::SkipLinkEventRequest { name: "paid".into(), position })
+    };
+    for wrong in [None, Some(0), Some(2), Some(u64::MAX)] {
+        assert_eq!(skip(wrong).await.unwrap_err().value("field"), Some("position"));
+    }
+    for expected in [true, false] {
+        let answer = skip(Some(1)).await.unwrap();
+        assert_eq!(answer.skipped, expected);
+        assert_eq!(answer.link.unwrap().failed_position, Some(2));
+    }
+    reckon(node, &["link", "skip", "paid", "--position", "2"]);
+    assert_eq!(processed(&client, 4).await.failed, 2);
+    assert_eq!(source_versions(&client).await, [0, 3]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn updated_link_continues_at_the_failed_event() {
+    let corrected = ["--transform", "{'data': default(event.data.n, 0)}"];
+    for (change, versions) in [(&corrected[..], &[0, 1, 2, 3][..]), (&["--skip-failed"], &[0, 3])] {
+        let (store, client) = one_node(&[]).await;
+        let node = &store.nodes[store.at_newest_level().await];
+        append_with_failures(&client).await;
+        client.create_link(request(|link| link.transform = COPY_NUMBER.into())).await.unwrap();
+        reckon_fails(node, &["link", "wait", "paid"]);
+        reckon(node, &[&["link", "update", "paid"], change].concat());
+        reckon(node, &["link", "wait", "paid"]);
+        assert_eq!(source_versions(&client).await, versions);
+        assert_eq!(processed(&client, 4).await.failed, 4 - versions.len() as u64);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn update_refuses_other_source_and_invalid_expression() {
+    let (store, client) = one_node(&[]).await;
+    store.at_newest_level().await;
+    client.create_link(request(|_| {})).await.unwrap();
+    for (invalid, field) in [
+        (request(|link| link.source = Some(Source::All(true))), "definition.all"),
+        (request(|link| link.backfill = false), "definition.backfill"),
+        (request(|link| link.filter = "1 +".into()), "definition.filter"),
+    ] {
+        let update = v1::UpdateLinkRequest { definition: invalid.definition };
+        assert_eq!(client.update_link(update).await.unwrap_err().value("field"), Some(field));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn link_continues_after_failed_event_is_released() {
+    let (store, client) = one_node(&[]).await;
+    let node = &store.nodes[store.at_newest_level().await];
+    append_with_failures(&client).await;
+    client.create_link(request(|link| link.transform = COPY_NUMBER.into())).await.unwrap();
+    reckon_fails(node, &["link", "wait", "paid"]);
+    reckon(node, &["stream", "truncate", "orders-1", "--before", "3", "--ignore-subscriptions"]);
+    assert_eq!(processed(&client, 2).await.status(), v1::LinkStatus::Running);
+    assert_eq!(source_versions(&client).await, [0, 3]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -215,12 +309,18 @@ fn request(change: impl FnOnce(&mut v1::LinkDefinition)) -> v1::CreateLinkReques
         ..v1::LinkDefinition::default()
     };
     change(&mut definition);
-    v1::CreateLinkRequest { definition: Some(definition), start: true }
+    v1::CreateLinkRequest { definition: Some(definition), start: true, accept_incomplete: false }
 }
 
 async fn append_numbers(client: &Client, numbers: std::ops::Range<u64>) {
     let events = numbers.map(|number| event("Placed", &format!(r#"{{"n":{number}}}"#)));
     append(client, "orders-1", events.collect()).await;
+}
+
+/// Appends four events. [`COPY_NUMBER`] fails for those at the positions 1 and 2.
+async fn append_with_failures(client: &Client) {
+    let data = [r#"{"n":0}"#, r#"{"card":1}"#, r#"{"card":2}"#, r#"{"n":3}"#];
+    append(client, "orders-1", data.map(|data| event("Placed", data)).into()).await;
 }
 
 /// Waits until the link has processed this number of events.

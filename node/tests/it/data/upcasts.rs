@@ -236,7 +236,7 @@ async fn doubtful_versions_are_not_upcast_silently() {
             (r#"link create bare --stream a --backfill --start --transform {"metadata":{}}"#, ""),
             ("link wait bare", ""),
             ("read $link:bare --upcast", "error: has not set schema_version"),
-            ("link create all --all --transform=", "--transform is empty"),
+            ("link create all --all --transform=", "error: the expression is empty"),
             (r#"append b --type T --data {"n":1} --metadata {"schema_version":1}"#, ""),
             (r#"append c --type T --data {"n":1} --metadata {"schema_version":"1.0.2"}"#, ""),
             ("read c --upcast", ""),

@@ -45,8 +45,12 @@ async fn link_commands_derive_a_stream() {
     let expected = [
         "link large has caught up",
         "LargeOrder  {\"amount\":120.50}",
-        "event at position 1: the filter cannot be evaluated: the field total is missing",
+        "the filter cannot be evaluated: the field total is missing",
+        "link large has skipped the event at position",
+        "link large is updated and running",
+        "LargeOrder  {\"amount\":300}",
         "deleted with its stream",
+        "updated     link large",
         "stopped     link large",
     ];
     assert_contains(&page.run_rest().await, &expected);

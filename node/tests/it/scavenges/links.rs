@@ -15,7 +15,8 @@ async fn create(client: &Client, events_max: u64, start: bool) {
         events_max,
         ..v1::LinkDefinition::default()
     });
-    client.create_link(v1::CreateLinkRequest { definition, start }).await.expect("a link");
+    let request = v1::CreateLinkRequest { definition, start, accept_incomplete: false };
+    client.create_link(request).await.expect("a link");
 }
 
 async fn wait_for_versions(client: &Client, first: i64, last: i64) {

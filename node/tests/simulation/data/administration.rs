@@ -142,7 +142,11 @@ impl Caller {
             ..v1::LinkDefinition::default()
         });
         let mut node = LinksClient::new(self.client.choose_node());
-        let request = self.request(v1::CreateLinkRequest { definition, start: true });
+        let request = self.request(v1::CreateLinkRequest {
+            definition,
+            start: true,
+            accept_incomplete: false,
+        });
         self.call("Create", node.create(request)).await.map(drop)
     }
 

@@ -268,7 +268,7 @@ async fn create_source(probe: &Probe, subscription: &str) -> anyhow::Result<()> 
             backfill: true,
             ..v1::LinkDefinition::default()
         });
-        let request = v1::CreateLinkRequest { definition, start: true };
+        let request = v1::CreateLinkRequest { definition, start: true, accept_incomplete: false };
         timeout(ATTEMPT, LinksClient::new(probe.connect()).create(request)).await??;
     }
     Ok(())

@@ -146,9 +146,14 @@ async fn send(channel: Channel, change: Change) -> Result<bool, Status> {
         Change::SetEnforcement(request) => {
             with_timeout(CHANGE_TIMEOUT, |it| schemas.set_enforcement(it), request).await?;
         }
-        Change::CreateLink { definition, start } => {
-            let request = v1::CreateLinkRequest { definition: Some(definition), start };
+        Change::CreateLink { definition, start, accept_incomplete } => {
+            let request =
+                v1::CreateLinkRequest { definition: Some(definition), start, accept_incomplete };
             with_timeout(CHANGE_TIMEOUT, |it| links.create(it), request).await?;
+        }
+        Change::UpdateLink(definition) => {
+            let request = v1::UpdateLinkRequest { definition: Some(definition) };
+            with_timeout(CHANGE_TIMEOUT, |it| links.update(it), request).await?;
         }
         Change::StartLink(name) => {
             with_timeout(CHANGE_TIMEOUT, |it| links.start(it), v1::StartLinkRequest { name })

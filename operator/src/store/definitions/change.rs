@@ -15,7 +15,8 @@ pub enum Change {
     Encrypt(v1::EncryptionRule),
     RegisterSchema(v1::RegisterSchemaRequest),
     SetEnforcement(v1::SetEnforcementRequest),
-    CreateLink { definition: v1::LinkDefinition, start: bool },
+    CreateLink { definition: v1::LinkDefinition, start: bool, accept_incomplete: bool },
+    UpdateLink(v1::LinkDefinition),
     StartLink(String),
     StopLink(String),
     DeleteLink(String),
@@ -48,6 +49,7 @@ impl Change {
             Self::RegisterSchema(_) => "RegisterSchema",
             Self::SetEnforcement(_) => "SetEnforcement",
             Self::CreateLink { .. } => "CreateLink",
+            Self::UpdateLink(_) => "UpdateLink",
             Self::StartLink(_) => "StartLink",
             Self::StopLink(_) => "StopLink",
             Self::DeleteLink(_) => "DeleteLink",
@@ -69,6 +71,7 @@ impl fmt::Display for Change {
             }
             Self::SetEnforcement(it) => write!(out, "set the enforcement of `{}`", it.event_type),
             Self::CreateLink { definition, .. } => write!(out, "create link `{}`", definition.name),
+            Self::UpdateLink(definition) => write!(out, "update link `{}`", definition.name),
             Self::StartLink(name) => write!(out, "start link `{name}`"),
             Self::StopLink(name) => write!(out, "stop link `{name}`"),
             Self::DeleteLink(name) => write!(out, "delete link `{name}`"),
@@ -114,5 +117,6 @@ pub fn convert_link(spec: &LinkSpec) -> v1::LinkDefinition {
         backfill: spec.backfill,
         age_ms_max: spec.max_age.map_or(0, milliseconds),
         events_max: spec.max_events.map_or(0, i64::unsigned_abs),
+        skip_failed: spec.skip_failed,
     }
 }

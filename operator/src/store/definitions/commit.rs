@@ -2,9 +2,9 @@
 //! which reach the API server one after the other, in any order.
 
 use kube::ResourceExt;
-use reckon_crds::{Subscription, condition};
+use reckon_crds::{LinkSpec, Subscription, condition};
 
-use super::plan::owned_links;
+use super::plan::{owned_links, was_applied};
 use crate::reconcile::has_condition;
 use crate::requests;
 use crate::store::context::Context;
@@ -12,7 +12,7 @@ use crate::store::observe::{Error, Observation};
 use crate::subscription::outline;
 
 /// A sentence about the subscriptions that the store may still get. `None`: there are none, or the specification
-/// changes no retention rule and deletes no link.
+/// changes no retention rule and no limit of a link, and deletes no link.
 pub(crate) async fn awaited_subscriptions(
     context: &Context,
     seen: &Observation,
@@ -21,8 +21,10 @@ pub(crate) async fn awaited_subscriptions(
     let age = context.attempts.age_of_specification(store);
     let rules = observed.retention.as_ref().zip(observed.desired.retention.as_ref());
     let is_deleted = |name: &String| store.spec.links.iter().all(|link| link.name != *name);
+    let has_limits = |link: &LinkSpec| link.max_age.is_some() || link.max_events.is_some();
     let removes = rules.is_some_and(|(current, wanted)| current.rules != *wanted)
-        || owned_links(store).iter().any(is_deleted);
+        || owned_links(store).iter().any(is_deleted)
+        || (store.spec.links.iter().any(has_limits) && !was_applied(store));
     if !removes {
         return Ok(None);
     }

@@ -7,7 +7,9 @@ use reckon_api::v1;
 use reckon_crds::{EncryptionRule, EventStore, LinkSpec, SchemaSpec, condition};
 
 use super::change::{Change, convert_enforcement, convert_link, convert_rule, key_of};
-use crate::store::plan::{FEATURE_LEVEL_OF_DATA, Finding, Outcome, Verdict, reason};
+use crate::store::plan::{
+    FEATURE_LEVEL_OF_DATA, FEATURE_LEVEL_OF_LINK_UPDATES, Finding, Outcome, Verdict, reason,
+};
 
 /// The input of the planner, beside the resource.
 #[derive(Debug)]
@@ -22,7 +24,7 @@ pub struct Observed {
     pub stored: Result<Stored, String>,
     /// The last attempt of each change for this generation of the specification, by the text of the change.
     pub attempts: BTreeMap<String, Attempt>,
-    /// A sentence about subscriptions that the deletion of a link must wait for.
+    /// A sentence about subscriptions that the deletion of a link and a change of its limits must wait for.
     pub awaited: Option<String>,
 }
 
@@ -58,6 +60,8 @@ pub struct Plan {
     /// The Services for clients must select no pod.
     pub awaits_encryption: bool,
     pub finding: Finding,
+    /// Whether the specified links make progress; `None`: there are none.
+    pub links_running: Option<Finding>,
 }
 
 impl Plan {
@@ -112,7 +116,40 @@ pub fn plan(store: &EventStore, observed: &Observed) -> Plan {
         finding.message.push_str(" The Services accept no clients without the encryption rules.");
     }
     let changes = if spec.paused || spec.hibernate { Vec::new() } else { planner.changes };
-    Plan { changes, links, awaits_encryption: stays_closed, finding }
+    let links_running = (!spec.links.is_empty()).then(|| assess_links(&spec.links, observed));
+    Plan { changes, links, awaits_encryption: stays_closed, finding, links_running }
+}
+
+/// A failed link has its own condition, because it must not delay other changes of the store.
+fn assess_links(wanted: &[LinkSpec], observed: &Observed) -> Finding {
+    let current = match &observed.stored {
+        Ok(stored) => &stored.links,
+        Err(why) => {
+            let message = format!("The links of the store could not be read: {why}.");
+            return Finding { status: None, reason: reason::LINKS_UNKNOWN, message };
+        }
+    };
+    let mut failed = wanted.iter().filter_map(|spec| {
+        let link = find_link(current, &spec.name)?;
+        (link.status() == v1::LinkStatus::Error).then_some((&spec.name, link))
+    });
+    let Some((name, link)) = failed.next() else {
+        let message = "No specified link has failed.".to_owned();
+        return Finding { status: Some(true), reason: reason::NO_LINK_FAILED, message };
+    };
+    let mut sentences = vec![format!("Link `{name}` makes no progress: {}.", link.last_error)];
+    if link.failed_position.is_some() {
+        let remedy =
+            "Correct it or set skipFailed in spec.links: the operator reverts other updates.";
+        sentences.push(remedy.to_owned());
+    }
+    let further = failed.count();
+    sentences.extend((further > 0).then(|| format!("Further failed links: {further}.")));
+    Finding { status: Some(false), reason: reason::LINK_FAILED, message: sentences.join(" ") }
+}
+
+fn find_link<'a>(links: &'a [v1::Link], name: &str) -> Option<&'a v1::Link> {
+    links.iter().find(|link| link.definition.as_ref().is_some_and(|it| it.name == name))
 }
 
 /// Whether the status says that clients must wait for the first encryption rules.
@@ -133,7 +170,7 @@ pub fn owned_links(store: &EventStore) -> &[String] {
 }
 
 /// Whether the status says that the store has the definitions of this generation.
-fn was_applied(store: &EventStore) -> bool {
+pub fn was_applied(store: &EventStore) -> bool {
     store.status.iter().flat_map(|status| &status.conditions).any(|one| {
         one.type_ == condition::DEFINITIONS_APPLIED
             && one.status == "True"
@@ -220,39 +257,85 @@ impl Planner<'_> {
         owned: &[String],
         current: &[v1::Link],
     ) -> Vec<String> {
-        let find = |name: &str| {
-            current.iter().find(|link| link.definition.as_ref().is_some_and(|it| it.name == name))
-        };
         let mut names = owned.to_vec();
-        names.retain(|name| find(name).is_some());
+        names.retain(|name| find_link(current, name).is_some());
         let mut removed = names.clone();
         removed.retain(|name| wanted.iter().all(|it| it.name != *name));
         for spec in wanted {
-            let (name, definition) = (spec.name.clone(), convert_link(spec));
-            let change = match find(&name) {
-                None => Some(Change::CreateLink { definition, start: !spec.suspend }),
-                Some(link) if link.definition.as_ref() != Some(&definition) => {
-                    self.refused.push(format!(
-                        "Link `{name}` exists with another definition. Give it a new name, or \
-                         delete it with `reckon link delete`."
-                    ));
-                    continue;
+            let is_owned = owned.contains(&spec.name);
+            let belongs = match find_link(current, &spec.name) {
+                Some(link) => self.plan_existing_link(spec, link, is_owned),
+                None => {
+                    self.plan_new_link(spec);
+                    true
                 }
-                Some(link) => match (link.status() == v1::LinkStatus::Stopped, spec.suspend) {
-                    (true, false) => Some(Change::StartLink(name.clone())),
-                    (false, true) => Some(Change::StopLink(name.clone())),
-                    _ => None,
-                },
             };
-            if let Some(change) = change {
-                self.request(change);
-            }
-            names.push(name);
+            names.extend(belongs.then(|| spec.name.clone()));
         }
         self.plan_deletions(removed);
         names.sort_unstable();
         names.dedup();
         names
+    }
+
+    fn plan_new_link(&mut self, spec: &LinkSpec) {
+        if !spec.skip_failed || self.require_link_updates(&spec.name) {
+            self.request(Change::CreateLink {
+                definition: convert_link(spec),
+                start: !spec.suspend,
+                accept_incomplete: spec.accept_incomplete,
+            });
+        }
+    }
+
+    /// Returns false if the link cannot get the specified definition.
+    fn plan_existing_link(&mut self, spec: &LinkSpec, link: &v1::Link, is_owned: bool) -> bool {
+        let name = &spec.name;
+        let wanted = convert_link(spec);
+        let current = link.definition.clone().unwrap_or_default();
+        let has_same_source =
+            current.source == wanted.source && current.backfill == wanted.backfill;
+        let is_equal = current == wanted;
+        if !(is_equal || (is_owned && has_same_source)) {
+            self.refused.push(format!(
+                "Link `{name}` exists with another definition. Give it a new name, or delete it \
+                 and its stream with `reckon link delete --with-stream`."
+            ));
+            return false;
+        }
+        let is_stopped = link.status() == v1::LinkStatus::Stopped;
+        if spec.suspend && !is_stopped {
+            self.request(Change::StopLink(name.clone()));
+        }
+        // A link must not start with its old definition.
+        if !is_equal {
+            self.plan_link_update(wanted, &current);
+        } else if is_stopped && !spec.suspend {
+            self.request(Change::StartLink(name.clone()));
+        }
+        true
+    }
+
+    fn plan_link_update(&mut self, wanted: v1::LinkDefinition, current: &v1::LinkDefinition) {
+        let has_other_limits =
+            wanted.age_ms_max != current.age_ms_max || wanted.events_max != current.events_max;
+        if let Some(why) = self.observed.awaited.as_ref().filter(|_| has_other_limits) {
+            self.pending
+                .push(format!("Link `{}` keeps its definition for now. {why}", wanted.name));
+        } else if self.require_link_updates(&wanted.name) {
+            self.request(Change::UpdateLink(wanted));
+        }
+    }
+
+    /// Returns whether the store has the feature level. Otherwise it reports that the link waits for it.
+    fn require_link_updates(&mut self, name: &str) -> bool {
+        let has_level = self.observed.feature_level >= Some(FEATURE_LEVEL_OF_LINK_UPDATES);
+        if !has_level {
+            self.pending.push(format!(
+                "The definition of link `{name}` needs feature level {FEATURE_LEVEL_OF_LINK_UPDATES}."
+            ));
+        }
+        has_level
     }
 
     /// Deletes links only when the store has everything else: a link holds back the events that its successor needs,

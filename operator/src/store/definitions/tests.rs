@@ -33,7 +33,7 @@ impl World {
         let observed = Observed {
             is_new: false,
             now: Timestamp::UNIX_EPOCH,
-            feature_level: Some(5),
+            feature_level: Some(10),
             missing_secret: None,
             stored: Ok(Stored::default()),
             attempts: BTreeMap::new(),
@@ -207,6 +207,7 @@ fn links_follow_the_specification() {
     let (absent, equal) = (json!([]), json!([{ "name": "a" }]));
     let suspended = json!([{ "name": "a", "suspend": true }]);
     let other = json!([{ "name": "a", "filter": "false" }]);
+    let moved = json!([{ "name": "a", "stream": "b" }]);
     for (wanted, status, owned_before, change, expected, owned_after) in [
         (&equal, None, false, Some("create link `a`"), CHANGING, true),
         (&equal, Some(Running), false, None, APPLIED, true),
@@ -214,7 +215,9 @@ fn links_follow_the_specification() {
         (&equal, Some(Stopped), true, Some("start link `a`"), CHANGING, true),
         (&suspended, Some(Running), true, Some("stop link `a`"), CHANGING, true),
         (&suspended, Some(Stopped), true, None, APPLIED, true),
-        (&other, Some(Running), true, None, REFUSED, true),
+        (&other, Some(Error), true, Some("update link `a`"), CHANGING, true),
+        (&other, Some(Stopped), true, Some("update link `a`"), CHANGING, true),
+        (&moved, Some(Running), true, None, REFUSED, true),
         (&other, Some(Running), false, None, REFUSED, false),
         (&absent, Some(Running), true, Some("delete link `a`"), CHANGING, true),
         (&absent, Some(Running), false, None, APPLIED, false),
@@ -234,6 +237,57 @@ fn links_follow_the_specification() {
         }));
         let next = world.check(change.as_slice(), expected);
         assert_eq!(next.links.len(), usize::from(owned_after), "{wanted} {status:?}");
+    }
+}
+
+/// A store whose link `a` belongs to the operator, and has only default fields.
+fn with_owned_link(wanted: &Value, status: v1::LinkStatus) -> World {
+    let mut world = World::new(json!({ "links": [wanted] }));
+    world.store.status.get_or_insert_default().links.push("a".to_owned());
+    world.stored().links.push(v1::Link {
+        definition: Some(convert_link(&serde_json::from_value(json!({ "name": "a" })).unwrap())),
+        status: status.into(),
+        last_error: "the cause".to_owned(),
+        ..v1::Link::default()
+    });
+    world
+}
+
+#[test]
+fn failed_link_changes_only_its_own_condition() {
+    for (status, expected) in [(v1::LinkStatus::Error, false), (v1::LinkStatus::Running, true)] {
+        let next = with_owned_link(&json!({ "name": "a" }), status).check(&[], APPLIED);
+        assert_eq!(outcome(&next, reason::READY), Outcome::Settled);
+        let running = next.links_running.unwrap();
+        assert_eq!(running.status, Some(expected));
+        assert_eq!(running.message.contains("`a` makes no progress: the cause"), !expected);
+    }
+}
+
+#[test]
+fn link_update_waits_for_level_and_subscriptions() {
+    let update = ["update link `a`"];
+    for (wanted, waits) in [
+        (json!({ "name": "a", "skipFailed": true }), false),
+        (json!({ "name": "a", "maxEvents": 1 }), true),
+    ] {
+        let mut world = with_owned_link(&wanted, v1::LinkStatus::Running);
+        world.check(&update, CHANGING);
+        world.observed.awaited = Some("Subscription mail is not registered yet.".to_owned());
+        world.check(&update[usize::from(waits)..], CHANGING);
+        world.observed.awaited = None;
+        world.observed.feature_level = Some(9);
+        assert!(world.check(&[], CHANGING).finding.message.contains("level 10"));
+    }
+}
+
+#[test]
+fn new_link_accepts_incomplete_only_if_specified() {
+    for accepts in [false, true] {
+        let world = World::new(json!({ "links": [{ "name": "a", "acceptIncomplete": accepts }] }));
+        let next = world.check(&["create link `a`"], CHANGING);
+        let Change::CreateLink { accept_incomplete, .. } = next.changes[0] else { unreachable!() };
+        assert_eq!(accept_incomplete, accepts);
     }
 }
 

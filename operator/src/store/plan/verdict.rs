@@ -162,6 +162,12 @@ pub mod reason {
     pub const DEFINITIONS_REFUSED: &str = "DefinitionsRefused";
     /// The Secret with the master keys does not exist.
     pub const MASTER_KEY_MISSING: &str = "MasterKeyMissing";
+    /// No specified link has failed. This reason and the next two belong to `LinksRunning`.
+    pub const NO_LINK_FAILED: &str = "NoLinkFailed";
+    /// A specified link makes no progress.
+    pub const LINK_FAILED: &str = "LinkFailed";
+    /// The leader did not report its links.
+    pub const LINKS_UNKNOWN: &str = "LinksUnknown";
     /// The store is hibernated: it has no pods.
     pub const HIBERNATED: &str = "Hibernated";
     /// The pods of a store that hibernates are stopping.

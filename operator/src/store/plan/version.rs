@@ -25,6 +25,9 @@ pub const FEATURE_LEVEL_OF_INCREMENTS: u32 = 8;
 /// The feature level of the versions that give the source of a restore its own variables.
 pub const FEATURE_LEVEL_OF_RESTORE_VARIABLES: u32 = 9;
 
+/// The feature level of updates of links, and of `skipFailed`.
+pub const FEATURE_LEVEL_OF_LINK_UPDATES: u32 = 10;
+
 /// What nodes support from a version on, until the next entry.
 #[derive(Debug)]
 struct Release {

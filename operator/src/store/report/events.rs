@@ -201,6 +201,7 @@ pub(super) async fn announce_changes(
     for type_ in [
         condition::STORAGE_READY,
         condition::RETENTION_APPLIED,
+        condition::LINKS_RUNNING,
         condition::ARCHIVE_CONFIGURED,
         condition::SECURED,
     ] {
@@ -244,6 +245,7 @@ async fn announce_reason(
         reason::GROWTH_LIMIT_REACHED,
         reason::RETENTION_FAILED,
         reason::RETENTION_HELD_BACK,
+        reason::LINK_FAILED,
         reason::ARCHIVE_OBJECT_MISSING,
         security::INVALID_SETTINGS,
         security::LOAD_FAILED,

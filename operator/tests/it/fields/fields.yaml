@@ -156,8 +156,10 @@ stores:
       links[].name: {set: large-orders, effect: large-orders, wrong: ""}
       links[].stream: {set: orders-7, also: &link {links: [{name: derived}]}, effect: orders-7, wrong: orders-8, says: exists with another definition}
       links[].pattern: {set: "carts-*", also: *link, effect: "carts-*"}
-      links[].filter: {set: "event.data.total > 77", also: *link, effect: "total > 77"}
-      links[].transform: {set: "{'sum': 77}", also: *link, effect: "sum"}
+      links[].filter: {set: "event.data.total > 77", also: *link, effect: "total > 77", wrong: ""}
+      links[].transform: {set: "{'sum': 77}", also: *link, effect: "sum", wrong: ""}
+      links[].skipFailed: {set: true, also: *link, effect: "skip_failed: true"}
+      links[].acceptIncomplete: {set: true, also: *link, checked_by: new_link_accepts_incomplete_only_if_specified}
       links[].backfill: {set: true, also: *link, effect: "backfill: true"}
       links[].maxAge: {set: 77m, also: *link, effect: "age_ms_max: 4620000", wrong: 1s}
       links[].maxEvents: {set: 777, also: *link, effect: "events_max: 777", wrong: 0}

@@ -127,7 +127,7 @@ impl Simulated {
         }
         server.withhold_volumes_of_class("misspelt");
         let nodes = FakeStore::start(5, &server).await;
-        nodes.set_level(9);
+        nodes.set_level(10);
         let mut stores = controller::Context::new(
             server.client(),
             Nodes::by_address_on(nodes.port),

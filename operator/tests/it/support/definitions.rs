@@ -123,7 +123,7 @@ impl Links for FakeDefinitions {
         &self,
         request: Request<CreateLinkRequest>,
     ) -> Result<Response<CreateLinkResponse>, Status> {
-        let CreateLinkRequest { definition, start } = request.into_inner();
+        let CreateLinkRequest { definition, start, .. } = request.into_inner();
         let status = if start { LinkStatus::Running } else { LinkStatus::Stopped };
         self.lock().links.push(Link { definition, status: status.into(), ..Link::default() });
         Ok(Response::new(CreateLinkResponse::default()))

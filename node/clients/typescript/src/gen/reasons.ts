@@ -18,6 +18,7 @@ export const RETRY_HELPS = {
   SNAPSHOT_REQUIRED: false,
   LINK_NOT_FOUND: false,
   LINK_EXISTS: false,
+  LINK_STREAM_EXISTS: false,
   SCHEMA_NOT_FOUND: false,
   SCHEMA_EXISTS: false,
   INVALID_SCHEMA_VERSION: false,

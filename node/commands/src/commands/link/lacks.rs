@@ -1,4 +1,4 @@
-//! Says what the stream of a link lacks, or has twice.
+//! Says what the stream of a link lacks.
 
 use reckon_api::v1;
 use reckon_api::v1::link_definition::Source;
@@ -6,7 +6,6 @@ use reckon_api::v1::link_definition::Source;
 use crate::failure::Failure;
 use crate::output::Output;
 use crate::output::removed::report_doubt;
-use crate::output::words::count;
 
 /// Reports source events that were removed before the link has processed them.
 pub fn report_removed(
@@ -23,23 +22,5 @@ pub fn report_removed(
         ),
         _ => "the beginning of source streams was removed, so the link may lack events"
             .to_owned(),
-    }))
-}
-
-/// Reports the events that the stream of a new link has already.
-pub fn report_earlier(events: u64, output: &mut Output) -> Result<(), Failure> {
-    output.notices((events > 0).then(|| {
-        format!(
-            "the stream of the link has {} of an earlier link, which a backfill repeats; `reckon link delete \
-             --with-stream` removes them",
-            count(events, "event")
-        )
-    }))
-}
-
-pub fn report_failures(link: &v1::Link, output: &mut Output) -> Result<(), Failure> {
-    output.notices((link.failed > 0).then(|| {
-        let failures = count(link.failed, "failure");
-        format!("the link had {failures} on single events; `reckon link info` shows the last error")
     }))
 }

@@ -1,7 +1,8 @@
-//! `reckon link`: creates, shows, starts, stops and deletes links.
+//! `reckon link`: creates, shows, updates, starts, stops and deletes links.
 
 mod lacks;
 mod show;
+mod update;
 
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use reckon_api::v1::link_definition::Source;
 use reckon_api::{Client, v1};
 use serde_json::json;
 
+use self::update::Update;
 use crate::arguments::names::literal_wildcard;
 use crate::arguments::time::milliseconds;
 use crate::failure::Failure;
@@ -35,6 +37,17 @@ pub struct Link {
 enum LinkCommand {
     /// Create a link, which appends to the stream `$link:NAME`.
     Create(Box<Create>),
+    /// Change a link from its checkpoint on. The derived events stay.
+    Update(Box<Update>),
+    /// Skip the event at which a link has failed.
+    #[command(after_help = "Examples:\n  reckon link skip orders --position 17")]
+    Skip {
+        /// The name of the link.
+        name: String,
+        /// The failed position, as `reckon link info` shows it.
+        #[arg(long)]
+        position: u64,
+    },
     /// List all links.
     #[command(after_help = "Examples:\n  reckon link list")]
     List,
@@ -50,7 +63,7 @@ enum LinkCommand {
     /// Stop a link.
     #[command(after_help = "Examples:\n  reckon link stop orders")]
     Stop(Named),
-    /// Wait until a link has processed the events that are stored now. Fails if it is not running.
+    /// Wait until a link has processed the events that are stored now. Fails if it is stopped or has failed.
     #[command(after_help = "Examples:\n  reckon link wait orders")]
     Wait(Named),
     /// Delete a link.
@@ -74,7 +87,8 @@ struct Named {
 #[command(group(ArgGroup::new("source").required(true)), after_help = "\
 Examples:
   reckon link create orders --pattern 'orders-*' --backfill --start
-  reckon link create paid --all --filter 'event.data.paid == true' --max-age 30d")]
+  reckon link create paid --all --filter 'event.event_type == \"Paid\"' --max-age 30d")]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag of the command")]
 struct Create {
     /// The name of the link.
     name: String,
@@ -87,15 +101,21 @@ struct Create {
     /// Read all streams.
     #[arg(long, group = "source")]
     all: bool,
-    /// Skip the events for which this expression is false or fails.
-    #[arg(long, value_name = "CEL")]
+    /// Derive only the events for which this expression is true.
+    #[arg(long, value_name = "CEL", value_parser = parse_expression)]
     filter: Option<String>,
-    /// A map with any of `data`, `metadata`, `event_type` and `tags`. If it fails, the original event is appended.
-    #[arg(long, value_name = "CEL")]
+    /// A map with any of `data`, `metadata`, `event_type` and `tags`.
+    #[arg(long, value_name = "CEL", value_parser = parse_expression)]
     transform: Option<String>,
+    /// Skip and count the events that fail, instead of stopping at them.
+    #[arg(long)]
+    skip_failed: bool,
     /// Also process the events that were stored before the first start.
     #[arg(long)]
     backfill: bool,
+    /// Backfill although source events were truncated or scavenged.
+    #[arg(long, requires = "backfill")]
+    accept_incomplete: bool,
     /// Start the new link.
     #[arg(long)]
     start: bool,
@@ -114,19 +134,21 @@ impl Link {
                 output.notices(
                     create.stream.iter().filter_map(|it| literal_wildcard("--stream", it)),
                 )?;
-                for (option, text) in
-                    [("--filter", &create.filter), ("--transform", &create.transform)]
-                {
-                    if text.as_deref() == Some("") {
-                        output.notice(&format!("{option} is empty, and has no effect"))?;
-                    }
-                }
                 let answer = client.create_link(create.into_request()?).await?;
                 let verb = if answer.created { "is created and" } else { "exists and is" };
                 let link = answer.link.unwrap_or_default();
                 lacks::report_removed(&link, answer.removed, answer.doubt, output)?;
-                lacks::report_earlier(answer.earlier_events, output)?;
                 show::status(&link, verb, output)
+            }
+            LinkCommand::Update(update) => update.run(client, output).await,
+            LinkCommand::Skip { name, position } => {
+                let event = format!("the event at position {position}");
+                output.confirmation.ask(&format!("make the link `{name}` skip {event}"))?;
+                let request = v1::SkipLinkEventRequest { name, position: Some(position) };
+                let answer = client.skip_link_event(request).await?;
+                let when = if answer.skipped { "" } else { " before," };
+                let verb = format!("has skipped {event}{when} and is");
+                show::status(&answer.link.unwrap_or_default(), &verb, output)
             }
             LinkCommand::List => {
                 show::list(&client.list_links(v1::ListLinksRequest {}).await?.links, output)
@@ -159,7 +181,6 @@ impl Link {
                 let info = client.link_info(v1::LinkInfoRequest { name: name.clone() }).await?;
                 let link = wait(client, &name).await?;
                 lacks::report_removed(&link, info.removed, info.doubt, output)?;
-                lacks::report_failures(&link, output)?;
                 show::status(&link, "has caught up and is", output)
             }
             LinkCommand::Delete { name, with_stream } => {
@@ -194,9 +215,19 @@ impl Create {
             age_ms_max: milliseconds("--max-age", self.max_age.as_deref())
                 .map_err(Failure::usage)?,
             events_max: self.max_events.unwrap_or_default(),
+            skip_failed: self.skip_failed,
         };
-        Ok(v1::CreateLinkRequest { definition: Some(definition), start: self.start })
+        Ok(v1::CreateLinkRequest {
+            definition: Some(definition),
+            start: self.start,
+            accept_incomplete: self.accept_incomplete,
+        })
     }
+}
+
+/// Refuses an empty expression, as from an unset variable: the link would copy the original events.
+fn parse_expression(text: &str) -> Result<String, &'static str> {
+    if text.is_empty() { Err("the expression is empty") } else { Ok(text.to_owned()) }
 }
 
 /// Waits for a number of processed events, because the lag of a busy source may never be 0.
@@ -212,7 +243,11 @@ async fn wait(client: &Client, name: &str) -> Result<v1::Link, Failure> {
             }
             v1::LinkStatus::Error => (
                 format!("link {name} makes no progress: {}", escape_control(&link.last_error)),
-                "the link continues when the cause is removed",
+                if link.failed_position.is_some() {
+                    "`reckon read-all --from POSITION --limit 1` shows the event"
+                } else {
+                    "the link continues when the cause is removed"
+                },
             ),
             v1::LinkStatus::Running | v1::LinkStatus::Unspecified => {
                 target = target.min(link.processed.saturating_add(info.lag_events));

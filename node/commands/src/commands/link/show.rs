@@ -76,6 +76,7 @@ fn fields(link: &v1::Link) -> Fields {
         ("filter", text(&definition.filter)),
         ("transform", text(&definition.transform)),
         ("backfill", json!(definition.backfill)),
+        ("skip_failed", json!(definition.skip_failed)),
         ("max_age", json!(duration(definition.age_ms_max))),
         ("max_events", number(definition.events_max)),
         ("link_stream", json!(link.link_stream)),
@@ -86,6 +87,7 @@ fn fields(link: &v1::Link) -> Fields {
         ("failed", json!(link.failed)),
         ("last_event_position", json!(link.last_event_position)),
         ("last_event_at_us", number(link.last_event_epoch_us)),
+        ("failed_position", json!(link.failed_position)),
         ("last_error", text(&link.last_error)),
     ]
 }

@@ -3,13 +3,17 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use bytes::Bytes;
+use uuid::Uuid;
+
 use super::{
     LINKS_MAX, LinkAdvance, LinkCommand, LinkOutcome, LinkRefusal, LinkRun, LinkState, LinkTally,
     link_stream,
 };
 use crate::engine::append::event_ids;
 use crate::engine::{
-    Defined, DefinitionChange, Engine, Expectation, Outcome, ReadError, Refusal, StreamStatus,
+    Defined, DefinitionChange, Engine, Expectation, FeatureLevel, Outcome, ReadError, Refusal,
+    StreamStatus,
 };
 use crate::event::{EventDraft, RecordView, encode_record};
 
@@ -36,6 +40,9 @@ impl Engine {
                 };
                 self.create_link(name, link)
             }
+            LinkCommand::Update { name, definition, creation } => {
+                self.update_link(name, definition, creation)
+            }
             LinkCommand::SetRunning { name, running } => self.set_link_running(name, running),
             LinkCommand::Delete { name, with_stream } => self.delete_link(name, with_stream),
             LinkCommand::Advance(advance) => self.advance_link(advance),
@@ -56,6 +63,11 @@ impl Engine {
             Some(known) if known.definition == link.definition => unchanged(known),
             Some(_) => refused(LinkRefusal::Exists { name }),
             None if self.state.links.by_name.len() >= LINKS_MAX => refused(LinkRefusal::TooMany),
+            None if self.state.level >= FeatureLevel::LINK_UPDATES
+                && self.has_link_stream(&name)? =>
+            {
+                refused(LinkRefusal::StreamExists { name })
+            }
             None => {
                 let link = LinkState { claim: self.add_holder(), ..link };
                 self.write_link_notice(DefinitionChange::Created, &name, &link)?;
@@ -64,6 +76,28 @@ impl Engine {
                 Outcome::Link(LinkOutcome::State { state, changed: true })
             }
         })
+    }
+
+    fn update_link(
+        &mut self,
+        name: String,
+        definition: Bytes,
+        creation: Uuid,
+    ) -> Result<Outcome, ReadError> {
+        let mut link = match self.state.links.get(&name).filter(|it| it.run.creation == creation) {
+            None => return Ok(refused(LinkRefusal::NotFound { name })),
+            Some(known) if known.definition == definition => return Ok(unchanged(known)),
+            Some(known) => LinkState::clone(known),
+        };
+        link.definition = definition;
+        // Batches of the old definition are stale from now on.
+        link.run.generation += 1;
+        let defined = Defined::Link { name: name.clone(), running: link.running, redefined: true };
+        self.write_definition_notice(DefinitionChange::Updated, &defined, &link.definition)?;
+        // The retention of the link may have changed.
+        self.state.subscriptions.invalidate_scavenges();
+        let state = self.state.links.set(name, link);
+        Ok(Outcome::Link(LinkOutcome::State { state, changed: true }))
     }
 
     fn set_link_running(&mut self, name: String, running: bool) -> Result<Outcome, ReadError> {
@@ -85,11 +119,9 @@ impl Engine {
     }
 
     fn delete_link(&mut self, name: String, with_stream: bool) -> Result<Outcome, ReadError> {
-        let stream_id = link_stream(&name);
-        let stream_deleted = with_stream
-            && self.head(&stream_id)?.is_some_and(|head| head.status == StreamStatus::Live);
+        let stream_deleted = with_stream && self.has_link_stream(&name)?;
         if stream_deleted {
-            self.delete(&stream_id, Expectation::Any)?;
+            self.delete(&link_stream(&name), Expectation::Any)?;
         }
         if let Some(link) = Arc::make_mut(&mut self.state.links.by_name).remove(&name) {
             self.write_link_notice(DefinitionChange::Deleted, &name, &link)?;
@@ -101,13 +133,18 @@ impl Engine {
         Ok(Outcome::Link(LinkOutcome::Deleted { stream_deleted }))
     }
 
+    fn has_link_stream(&self, name: &str) -> Result<bool, ReadError> {
+        Ok(self.head(&link_stream(name))?.is_some_and(|head| head.status == StreamStatus::Live))
+    }
+
     fn write_link_notice(
         &mut self,
         change: DefinitionChange,
         name: &str,
         link: &LinkState,
     ) -> Result<(), ReadError> {
-        let defined = Defined::Link { name: name.to_owned(), running: link.running };
+        let defined =
+            Defined::Link { name: name.to_owned(), running: link.running, redefined: false };
         self.write_definition_notice(change, &defined, &link.definition)
     }
 
@@ -144,7 +181,8 @@ impl Engine {
         Ok(Outcome::Link(LinkOutcome::Advanced { derived, skipped, failed }))
     }
 
-    /// Leaves out the events whose ids are in use, and counts them as failed. A refusal would stop the link for ever.
+    /// Leaves out the events whose ids are in use, and counts them as failed. The leader proposes none of them, but
+    /// the log of an earlier release may have them.
     fn drop_used_link_ids(
         &self,
         records: Vec<RecordView>,

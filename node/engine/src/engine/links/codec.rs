@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! command: kind (1) | name | create:      definition, creation (16), backfill (1), start (1)
+//!                          | update:      definition, creation (16)
 //!                          | set running: running (1)
 //!                          | delete:      with stream (1)
 //!                          | advance:     run, from, next, tally, record count, records
@@ -21,6 +22,7 @@ const CREATE: u8 = 1;
 const SET_RUNNING: u8 = 2;
 const DELETE: u8 = 3;
 const ADVANCE: u8 = 4;
+pub(in crate::engine) const KIND_UPDATE_LINK: u8 = 5;
 
 impl LinkCommand {
     pub(in crate::engine) fn put(&self, buf: &mut BytesMut) {
@@ -31,6 +33,11 @@ impl LinkCommand {
                 buf.put_slice(creation.as_bytes());
                 buf.put_u8(u8::from(*backfill));
                 buf.put_u8(u8::from(*start));
+            }
+            Self::Update { name, definition, creation } => {
+                put_header(buf, KIND_UPDATE_LINK, name);
+                put_prefixed(buf, definition);
+                buf.put_slice(creation.as_bytes());
             }
             Self::SetRunning { name, running } => {
                 put_header(buf, SET_RUNNING, name);
@@ -73,6 +80,11 @@ impl LinkCommand {
                 creation: Uuid::from_bytes(reader.byte_array()?),
                 backfill: read_bool(reader)?,
                 start: read_bool(reader)?,
+            },
+            KIND_UPDATE_LINK => Self::Update {
+                name,
+                definition: Bytes::copy_from_slice(reader.prefixed()?),
+                creation: Uuid::from_bytes(reader.byte_array()?),
             },
             SET_RUNNING => Self::SetRunning { name, running: read_bool(reader)? },
             DELETE => Self::Delete { name, with_stream: read_bool(reader)? },

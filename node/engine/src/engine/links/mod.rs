@@ -16,6 +16,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use uuid::Uuid;
 
+pub(super) use self::codec::KIND_UPDATE_LINK;
 use super::StateReader;
 use super::holds::Claim;
 use crate::event::RecordView;
@@ -59,12 +60,12 @@ pub struct LinkState {
     pub claim: Claim,
 }
 
-/// Identifies a link between a start and the next stop.
+/// Identifies a link between two changes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LinkRun {
     /// Unique for each creation of a link. It is the namespace of the ids of derived events.
     pub creation: Uuid,
-    /// Incremented by each start and stop.
+    /// Incremented by each start, stop and update.
     pub generation: u64,
 }
 
@@ -87,6 +88,8 @@ pub struct LinkTally {
 pub enum LinkCommand {
     /// Changes nothing if the link exists with this definition. `creation` must be a new id.
     Create { name: String, definition: Bytes, creation: Uuid, backfill: bool, start: bool },
+    /// Replaces the definition of the link with this creation. Its checkpoint, counters and stream stay.
+    Update { name: String, definition: Bytes, creation: Uuid },
     /// Starts or stops a link.
     SetRunning { name: String, running: bool },
     /// `with_stream` also deletes the link's stream, even if the link was deleted before.
@@ -112,13 +115,13 @@ pub struct LinkAdvance {
 /// The result of a [`LinkCommand`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LinkOutcome {
-    /// The link after it was created, started or stopped. `changed`: this command did so.
+    /// The link after it was created, updated, started or stopped. `changed`: this command did so.
     State { state: Arc<LinkState>, changed: bool },
     /// The link does not exist any more.
     Deleted { stream_deleted: bool },
     /// The checkpoint has moved. The counters are those of this command.
     Advanced { derived: u64, skipped: u64, failed: u64 },
-    /// The advance had no effect: the link was stopped or deleted, has another checkpoint, or a key was erased.
+    /// The advance had no effect: the link was changed or deleted, has another checkpoint, or a key was erased.
     Stale,
 }
 
@@ -127,8 +130,13 @@ pub enum LinkOutcome {
 pub enum LinkRefusal {
     #[error("link {name:?} does not exist")]
     NotFound { name: String },
-    #[error("link {name:?} exists with another definition; delete it first, or use another name")]
+    #[error("link {name:?} exists with another definition; update it, or use another name")]
     Exists { name: String },
+    #[error(
+        "the stream of an earlier link {name:?} exists, so a new link would repeat or omit events in it; delete that \
+         stream with `reckon link delete --with-stream`, or use another name"
+    )]
+    StreamExists { name: String },
     #[error("the store has {LINKS_MAX} links, which is the maximum; delete some")]
     TooMany,
 }
@@ -185,7 +193,10 @@ impl LinkCommand {
     pub fn records(&self) -> &[RecordView] {
         match self {
             Self::Advance(advance) => &advance.records,
-            Self::Create { .. } | Self::SetRunning { .. } | Self::Delete { .. } => &[],
+            Self::Create { .. }
+            | Self::Update { .. }
+            | Self::SetRunning { .. }
+            | Self::Delete { .. } => &[],
         }
     }
 }

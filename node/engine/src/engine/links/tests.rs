@@ -9,7 +9,7 @@ use rand::{RngExt as _, SeedableRng as _};
 use super::*;
 use crate::engine::{
     Command, Expectation, FeatureLevel, LogPosition, Outcome, Refusal, SharedEngine, StreamAppend,
-    StreamRead, encode_group,
+    StreamRead, encode_group, level_needed,
 };
 use crate::event::codec::Reader;
 use crate::event::{EventDraft, encode_record};
@@ -85,6 +85,11 @@ fn record(stream_id: &str, ids: &[u128]) -> RecordView {
 fn create(name: &str, creation: u128, backfill: bool, start: bool) -> LinkCommand {
     let (definition, creation) = (Bytes::from(vec![u8::from(backfill)]), Uuid::from_u128(creation));
     LinkCommand::Create { name: name.to_owned(), definition, creation, backfill, start }
+}
+
+fn update(creation: u128) -> LinkCommand {
+    let definition = Bytes::from_static(b"corrected");
+    LinkCommand::Update { name: NAME.to_owned(), definition, creation: Uuid::from_u128(creation) }
 }
 
 fn set_running(running: bool) -> LinkCommand {
@@ -217,6 +222,52 @@ fn batch_of_earlier_creation_is_stale() {
 }
 
 #[test]
+fn update_keeps_checkpoint_and_outdates_batches() {
+    let mut store = Store::with_link();
+    store.apply(&Command::RaiseLevel(FeatureLevel::LINK_UPDATES));
+    store.change(store.advance(&[2]));
+    store.append(3);
+    let batch = store.advance(&[4]);
+    let before = store.reader.link(NAME).unwrap();
+    for expected in [true, false] {
+        let Outcome::Link(LinkOutcome::State { state, changed }) = store.change(update(1)) else {
+            panic!("the update is refused");
+        };
+        assert_eq!(changed, expected);
+        assert_eq!(state.definition, "corrected");
+        assert_eq!(state.next_position, before.next_position);
+        assert_eq!(state.tally, before.tally);
+    }
+    assert_eq!(store.change(batch), STALE);
+    store.change(store.advance(&[5]));
+    assert_eq!(store.derived(), [2, 5]);
+}
+
+#[test]
+fn update_needs_its_level_and_creation() {
+    assert_eq!(level_needed(&Command::Link(update(1)).encode()), FeatureLevel::LINK_UPDATES);
+    let mut store = Store::with_link();
+    store.apply(&Command::RaiseLevel(FeatureLevel::LINK_UPDATES));
+    let refusal = LinkRefusal::NotFound { name: NAME.to_owned() };
+    assert_eq!(store.change(update(2)), Outcome::Refused(refusal.into()));
+}
+
+#[test]
+fn new_link_is_refused_while_stream_exists() {
+    let mut store = Store::with_link();
+    store.apply(&Command::RaiseLevel(FeatureLevel::LINK_UPDATES));
+    store.change(store.advance(&[2]));
+    assert!(matches!(store.change(create(NAME, 2, true, true)), Outcome::Link(_)));
+    store.change(delete(false));
+    let refused = Outcome::Refused(LinkRefusal::StreamExists { name: NAME.to_owned() }.into());
+    for backfill in [true, false] {
+        assert_eq!(store.change(create(NAME, 3, backfill, true)), refused);
+    }
+    store.change(delete(true));
+    assert!(matches!(store.change(create(NAME, 4, true, true)), Outcome::Link(_)));
+}
+
+#[test]
 fn used_ids_skip_only_their_events() {
     let mut store = Store::with_link();
     let outcome = store.change(store.advance(&[1, 2, 2, 1, 3]));
@@ -273,10 +324,12 @@ fn fuzzed_link_commands_and_state_never_panic() {
     };
     for _ in 0..500 {
         let mut store = Store::with_link();
+        store.apply(&Command::RaiseLevel(FeatureLevel::LINK_UPDATES));
         let _ = Links::read(&mut Reader::new(&mutate(encoded(&store.reader.links()))));
         for command in [
             store.advance(&[2, 3, 4]),
             set_running(false),
+            update(1),
             delete(true),
             create(NAME, 2, true, true),
         ] {

@@ -89,7 +89,9 @@ fn each_change_of_schemas_has_one_notice() {
 #[test]
 fn each_change_of_links_has_one_notice() {
     let name = || "l".to_owned();
-    let link = |change, running| Some((change, Defined::Link { name: name(), running }, "one"));
+    let link = |change, running| {
+        Some((change, Defined::Link { name: name(), running, redefined: false }, "one"))
+    };
     let set_running = |running| Command::Link(LinkCommand::SetRunning { name: name(), running });
     let delete = || Command::Link(LinkCommand::Delete { name: name(), with_stream: true });
     check(vec![

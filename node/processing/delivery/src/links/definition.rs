@@ -15,6 +15,7 @@ pub struct Definition {
     pub source: Arc<Selector>,
     pub filter: Option<Rule>,
     pub transform: Option<Transform>,
+    pub skip_failed: bool,
 }
 
 /// Why a definition cannot be compiled.
@@ -37,7 +38,7 @@ impl Definition {
         let transform = (!transform.is_empty()).then(|| Transform::compile(transform)).transpose();
         let transform =
             transform.map_err(|error| error.in_field("definition.transform".to_owned()))?;
-        Ok(Self { source, filter, transform })
+        Ok(Self { source, filter, transform, skip_failed: definition.skip_failed })
     }
 }
 
@@ -84,7 +85,8 @@ pub const fn source_field(source: &Source) -> &'static str {
     }
 }
 
-fn compile_source(definition: &v1::LinkDefinition) -> Result<Arc<Selector>, DefinitionError> {
+/// Compiles only the source of a definition.
+pub fn compile_source(definition: &v1::LinkDefinition) -> Result<Arc<Selector>, DefinitionError> {
     let source = definition.source.as_ref().ok_or(DefinitionError::NoSource)?;
     match Selector::compile("", Some(&source_selector(source)), None, None) {
         Ok(selector) => Ok(Arc::new(selector)),

@@ -1,7 +1,7 @@
 //! Reads the source of a link page by page, and derives events from it. Reads files and evaluates expressions: do not
 //! call it on a thread that drives requests.
 
-use std::fmt;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use reckon_base::limits;
@@ -15,8 +15,12 @@ use reckon_engine::filter::{Input, Transformed};
 use uuid::Uuid;
 
 use super::definition::Definition;
+use super::failure::FailedEvent;
 use super::metadata::{SourceEvent, with_origin};
 use crate::source::{Source, Start};
+
+const ID_IN_USE: &str =
+    "the id of its derived event is in use, because a removed source event had the same id";
 
 /// Collects the next advance of a link.
 #[derive(Debug)]
@@ -30,9 +34,21 @@ pub(super) struct Deriver {
     next: u64,
     tally: LinkTally,
     records: Vec<RecordView>,
-    /// The steps of expressions for the current page.
-    steps: u64,
+    /// The derived ids of the last page. Its advance may not be applied yet.
+    last_ids: BTreeSet<Uuid>,
 }
+
+/// Why a page has ended.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum PageEnd {
+    Full,
+    CaughtUp,
+    /// The next advance ends before this event.
+    Failed(FailedEvent),
+}
+
+/// The derived event, `None` if the link leaves the source event out, or the cause of a failure.
+type Derivation<'a> = Result<Option<Derived<'a>>, String>;
 
 /// A source event, and the parts in which its derived event differs.
 struct Derived<'a> {
@@ -47,44 +63,65 @@ impl Deriver {
     /// Begins at the checkpoint `from`.
     pub fn new(name: String, run: LinkRun, definition: Arc<Definition>, from: u64) -> Self {
         let source = Source::new(Arc::clone(&definition.source), Start::Position(from));
-        let (tally, records) = (LinkTally::default(), Vec::new());
-        Self { name, run, definition, source, from, next: from, tally, records, steps: 0 }
+        Self {
+            name,
+            run,
+            definition,
+            source,
+            from,
+            next: from,
+            tally: LinkTally::default(),
+            records: Vec::new(),
+            last_ids: BTreeSet::new(),
+        }
     }
 
-    /// Processes the next page. Returns whether it has reached the end of the source. After an error, the deriver must
-    /// not be used again.
-    pub fn read_page(&mut self, reader: &StateReader) -> Result<bool, ReadError> {
-        let page =
-            self.source.page(reader, limits::READ_PAGE_EVENTS_MAX, limits::LINK_BATCH_BYTES)?;
+    /// Processes the next page of at most `events_max` events. After an error, the deriver must not be used again.
+    pub fn read_page(
+        &mut self,
+        reader: &StateReader,
+        events_max: usize,
+    ) -> Result<PageEnd, ReadError> {
+        let page = self.source.page(reader, events_max, limits::LINK_BATCH_BYTES)?;
         self.next = self.source.next_position();
-        let mut caught_up = page.caught_up;
-        let mut batch = Vec::with_capacity(page.events.len());
-        let mut batch_bytes = 0;
-        self.steps = 0;
-        for event in &page.events {
-            // A transform can make events much larger, and can take long.
-            if batch_bytes >= limits::LINK_BATCH_BYTES || self.steps >= limits::LINK_BATCH_STEPS {
-                self.next = event.position;
-                self.source =
-                    Source::new(Arc::clone(&self.definition.source), Start::Position(self.next));
-                caught_up = false;
-                break;
-            }
-            self.tally.processed += 1;
-            self.tally.last_position = event.position;
-            self.tally.last_epoch_us = event.epoch_us;
-            if let Some((derived, bytes)) = self.derive(event) {
-                batch_bytes += bytes;
-                batch.push(derived);
+        let mut end = if page.caught_up { PageEnd::CaughtUp } else { PageEnd::Full };
+        let mut derivations = self.derive_batch(&page.events);
+        self.fail_used_ids(reader, &mut derivations)?;
+        if let Some(event) = page.events.get(derivations.len()) {
+            self.continue_at(event.position);
+            end = PageEnd::Full;
+        }
+        let mut batch = Vec::with_capacity(derivations.len());
+        for (event, derivation) in page.events.iter().zip(derivations) {
+            match derivation {
+                Ok(derived) => {
+                    self.tally.processed += 1;
+                    self.tally.last_position = event.position;
+                    self.tally.last_epoch_us = event.epoch_us;
+                    batch.extend(derived);
+                }
+                Err(cause) if self.definition.skip_failed => {
+                    FailedEvent::new(event, &cause).count_skipped(&mut self.tally);
+                }
+                Err(cause) => {
+                    self.continue_at(event.position);
+                    end = PageEnd::Failed(FailedEvent::new(event, &cause));
+                    break;
+                }
             }
         }
         self.encode(reader, &batch)?;
-        Ok(caught_up)
+        Ok(end)
     }
 
     /// Whether the next advance has derived events.
     pub const fn has_events(&self) -> bool {
         !self.records.is_empty()
+    }
+
+    /// Whether the next advance moves the checkpoint.
+    pub const fn has_moved(&self) -> bool {
+        self.next > self.from
     }
 
     /// Whether the next advance is worth a log entry.
@@ -104,44 +141,82 @@ impl Deriver {
         }
     }
 
-    /// The derived event and its size in bytes; `None` if the event is skipped.
-    fn derive<'a>(&mut self, event: &'a RecordedEvent) -> Option<(Derived<'a>, usize)> {
-        if event.is_erased() {
-            return None;
-        }
-        let view = event.event();
-        let input = Input::new(event, &view);
-        let changes = self.evaluate(event, &input);
-        self.steps += input.steps();
-        let transform = self.definition.transform.as_ref();
-        let may_copy_version = transform.is_some_and(|transform| transform.reads("metadata"));
-        let derived = Derived::new(self.run.creation, event, changes?, may_copy_version);
-        let (bytes, maximum) = (derived.draft().encoded_len(), limits::LINK_EVENT_BYTES_MAX);
-        if bytes > maximum {
-            let why = format_args!("the derived event has {bytes} bytes, the maximum is {maximum}");
-            count_failure(&mut self.tally, event, why);
-            return None;
-        }
-        Some((derived, bytes))
+    fn continue_at(&mut self, position: u64) {
+        self.next = position;
+        self.source = Source::new(Arc::clone(&self.definition.source), Start::Position(position));
     }
 
-    /// The result of the transform; `None` if the event is skipped.
-    fn evaluate(&mut self, event: &RecordedEvent, input: &Input<'_>) -> Option<Transformed> {
-        match self.definition.filter.as_ref().map(|filter| filter.check_input(input)) {
-            None | Some(Ok(true)) => {}
-            Some(Ok(false)) => return None,
-            Some(Err(error)) => {
-                count_failure(&mut self.tally, event, format_args!("the filter {error}"));
-                return None;
+    /// The results for the first events, as far as they fit one batch.
+    fn derive_batch<'a>(&self, events: &'a [RecordedEvent]) -> Vec<Derivation<'a>> {
+        let mut derivations = Vec::with_capacity(events.len());
+        let mut bytes = 0;
+        let mut steps = 0;
+        for event in events {
+            let view = event.event();
+            let input = Input::new(event, &view);
+            let derivation = self.derive(event, &input, &mut bytes);
+            steps += input.steps();
+            let stops = derivation.is_err() && !self.definition.skip_failed;
+            derivations.push(derivation);
+            // A transform can make events much larger, and can take long.
+            if stops || bytes >= limits::LINK_BATCH_BYTES || steps >= limits::LINK_BATCH_STEPS {
+                break;
             }
         }
-        let Some(transform) = &self.definition.transform else {
-            return Some(Transformed::default());
+        derivations
+    }
+
+    /// Derives one event, and adds its size to `batch_bytes`.
+    fn derive<'a>(
+        &self,
+        event: &'a RecordedEvent,
+        input: &Input<'_>,
+        batch_bytes: &mut usize,
+    ) -> Derivation<'a> {
+        let Definition { filter, transform, .. } = &*self.definition;
+        if event.is_erased() {
+            return Ok(None);
+        }
+        if let Some(filter) = filter
+            && !filter.check_input(input).map_err(|error| format!("the filter {error}"))?
+        {
+            return Ok(None);
+        }
+        let changes = match transform {
+            None => Transformed::default(),
+            Some(it) => it.apply_input(input).map_err(|error| format!("the transform {error}"))?,
         };
-        let changes = transform.apply_input(input).inspect_err(|error| {
-            count_failure(&mut self.tally, event, format_args!("the transform {error}"));
-        });
-        Some(changes.unwrap_or_default())
+        let may_copy_version = transform.as_ref().is_some_and(|it| it.reads("metadata"));
+        let derived = Derived::new(self.run.creation, event, changes, may_copy_version);
+        let bytes = derived.draft().encoded_len();
+        let maximum = limits::LINK_EVENT_BYTES_MAX;
+        if bytes > maximum {
+            return Err(format!("the derived event has {bytes} bytes, the maximum is {maximum}"));
+        }
+        *batch_bytes += bytes;
+        Ok(Some(derived))
+    }
+
+    /// Fails each derived event whose id a stored or an earlier derived event has.
+    fn fail_used_ids(
+        &mut self,
+        reader: &StateReader,
+        derivations: &mut [Derivation<'_>],
+    ) -> Result<(), ReadError> {
+        let all = derivations.iter().flatten().flatten();
+        let ids: Vec<_> = all.map(|derived| derived.original.event_id.into_bytes()).collect();
+        let mut used = std::mem::take(&mut self.last_ids);
+        for id in reader.select_possible_ids(&ids)?.into_iter().map(Uuid::from_bytes) {
+            used.extend(reader.event_for(&link_stream(&self.name), id)?.map(|_| id));
+        }
+        for derivation in derivations {
+            let Ok(Some(derived)) = derivation else { continue };
+            let id = derived.original.event_id;
+            if used.contains(&id) || !self.last_ids.insert(id) {
+                *derivation = Err(ID_IN_USE.to_owned());
+            }
+        }
+        Ok(())
     }
 
     /// Encodes derived events as records, each encrypted with the key of its source events.
@@ -229,10 +304,4 @@ fn is_same_json(one: &[u8], other: &[u8]) -> bool {
     let length = |json: &[u8]| json.iter().filter(|byte| !byte.is_ascii_whitespace()).count();
     let value = |json: &[u8]| serde_json::from_slice::<serde_json::Value>(json).ok();
     length(one) == length(other) && value(one).is_some_and(|one| Some(one) == value(other))
-}
-
-fn count_failure(tally: &mut LinkTally, event: &RecordedEvent, why: fmt::Arguments<'_>) {
-    let error = format!("event at position {}: {why}", event.position);
-    tally.failed += 1;
-    tally.last_error = error.chars().take(limits::LINK_ERROR_CHARS_MAX).collect();
 }

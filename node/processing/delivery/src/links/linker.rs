@@ -2,18 +2,20 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use parking_lot::Mutex;
 use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
 use reckon_base::{limits, task};
-use reckon_engine::engine::links::{LinkRun, Links};
+use reckon_engine::engine::links::{LinkRun, LinkState, Links};
 use reckon_member::node::Node;
 use reckon_raft::Member;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use super::failure::LinkFailure;
 use super::runner::{Runner, Slots};
 use crate::interests::Interests;
 
@@ -49,16 +51,51 @@ impl Linker {
         linker
     }
 
-    /// Checks the tasks now, because a link was created, started, stopped or deleted.
+    /// Checks the tasks now, because a link was created, updated, started, stopped or deleted.
     pub fn refresh(&self) {
         self.changed.notify_one();
     }
 
+    /// Counts a failed event that a call has skipped, and lets a new task continue after it at once.
+    pub fn continue_after_skip(&self, name: &str) {
+        self.metrics.links().count_events(0, 1, 1);
+        self.tasks.lock().remove(name);
+        self.refresh();
+    }
+
     /// Why a started link makes no progress.
-    pub fn error(&self, name: &str, run: LinkRun) -> Option<String> {
+    pub fn failure(&self, name: &str, link: &LinkState) -> Option<LinkFailure> {
+        let failure = self.runner(name, link.run)?.error.lock().clone()?;
+        let is_passed = matches!(
+            &failure,
+            LinkFailure::Event(event) if link.next_position > Some(event.position)
+        );
+        (!is_passed).then_some(failure)
+    }
+
+    /// Waits for a bounded time until the status of the link with this name is known, or with `None` that of all. So a
+    /// new leader does not report a failed link as running.
+    pub async fn wait_for_status(&self, member: &Member, name: Option<&str>) {
+        let is_known = |(link_name, link): (&str, &Arc<LinkState>)| {
+            !link.running
+                || name.is_some_and(|name| name != link_name)
+                || self
+                    .runner(link_name, link.run)
+                    .is_some_and(|runner| runner.has_status.load(Ordering::Acquire))
+        };
+        let until = Instant::now() + limits::LINK_STATUS_WAIT_MAX;
+        while member.leads_open_store()
+            && Instant::now() < until
+            && !member.reader().links().iter().all(is_known)
+        {
+            self.refresh();
+            tokio::time::sleep(limits::LINK_STATUS_INTERVAL).await;
+        }
+    }
+
+    fn runner(&self, name: &str, run: LinkRun) -> Option<Arc<Runner>> {
         let tasks = self.tasks.lock();
-        let task = tasks.get(name).filter(|task| task.runner.run == run)?;
-        task.runner.error.lock().clone()
+        tasks.get(name).filter(|task| task.runner.run == run).map(|task| Arc::clone(&task.runner))
     }
 
     async fn run(self: Arc<Self>, node: Node) {
@@ -112,6 +149,7 @@ impl Linker {
             metrics: self.metrics.links().clone(),
             slots: self.slots.clone(),
             error: Mutex::default(),
+            has_status: AtomicBool::new(false),
             behind_since: Mutex::new(Some(Instant::now())),
         });
         let stop = CancellationToken::new();

@@ -1,6 +1,7 @@
 //! The task of one started link on the leader. It derives the next batch while the previous one is replicated.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -15,7 +16,8 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::definition::{Definition, decode};
-use super::deriver::Deriver;
+use super::deriver::{Deriver, PageEnd};
+use super::failure::{FailedEvent, LinkFailure};
 use crate::interests::Interests;
 
 /// Runs one link until its future is dropped, or the link is stopped.
@@ -28,7 +30,9 @@ pub(super) struct Runner {
     pub metrics: LinkMetrics,
     pub slots: Slots,
     /// Why the link makes no progress.
-    pub error: Mutex<Option<String>>,
+    pub error: Mutex<Option<LinkFailure>>,
+    /// Whether the task has tried the events at its checkpoint. Until then, `error` says nothing.
+    pub has_status: AtomicBool,
     /// Since when the link has events to process. `None`: it waits at the end of its source.
     pub behind_since: Mutex<Option<Instant>>,
 }
@@ -59,7 +63,7 @@ struct Batch {
 struct Step {
     deriver: Deriver,
     batch: Option<Batch>,
-    caught_up: bool,
+    end: PageEnd,
 }
 
 /// Why a link must begin again at its replicated checkpoint.
@@ -68,6 +72,8 @@ enum RunError {
     /// No failure of the link: the leader has changed, or the batch was outdated.
     #[error("the checkpoint is unknown")]
     Interrupted,
+    #[error("{0}")]
+    Event(FailedEvent),
     #[error("the source cannot be read: {0}")]
     Read(#[from] ReadError),
     #[error("the derived events cannot be appended: {0}")]
@@ -83,13 +89,18 @@ impl Runner {
         let definition = match self.offload(move || Definition::compile(&decode(&link)?)).await {
             Ok(definition) => Arc::new(definition),
             // Only another version of the program can have another result.
-            Err(error) => return self.report(format!("this version cannot run the link: {error}")),
+            Err(error) => {
+                let cause = format!("this version cannot run the link: {error}");
+                return self.report(LinkFailure::Other(cause));
+            }
         };
         while let Some(from) = reader.link(&self.name).and_then(|link| link.checkpoint_of(self.run))
         {
             match self.process(&definition, from).await {
                 Ok(()) | Err(RunError::Interrupted) => {}
-                Err(error) => self.report(error.to_string()),
+                // The event is tried again: it may be erased or released meanwhile.
+                Err(RunError::Event(event)) => self.report(LinkFailure::Event(event)),
+                Err(error) => self.report(LinkFailure::Other(error.to_string())),
             }
             sleep(limits::LINK_RETRY_PAUSE).await;
         }
@@ -102,9 +113,12 @@ impl Runner {
         let mut deriver = Deriver::new(self.name.clone(), self.run, Arc::clone(definition), from);
         let mut progress_due = Instant::now();
         let mut batch = None;
+        let is_retry = matches!(*self.error.lock(), Some(LinkFailure::Event(_)));
+        let mut events_max = if is_retry { 1 } else { limits::READ_PAGE_EVENTS_MAX };
         loop {
             self.behind_since.lock().get_or_insert_with(Instant::now);
-            let next = self.read_page(deriver, Instant::now() >= progress_due);
+            let next = self.read_page(deriver, events_max, Instant::now() >= progress_due);
+            events_max = limits::READ_PAGE_EVENTS_MAX;
             // A page that cannot be read must not cancel the batch before it.
             let (written, step) = futures::future::join(self.write(batch), next).await;
             let step = written.and(step)?;
@@ -112,7 +126,12 @@ impl Runner {
             if batch.is_some() {
                 progress_due = Instant::now() + limits::LINK_PROGRESS_INTERVAL;
             }
-            if !step.caught_up {
+            if let PageEnd::Failed(event) = step.end {
+                self.write(batch).await?;
+                return Err(RunError::Event(event));
+            }
+            self.has_status.store(true, Ordering::Release);
+            if step.end == PageEnd::Full {
                 // Without a batch, nothing else in this loop has to wait.
                 tokio::task::yield_now().await;
                 continue;
@@ -129,19 +148,30 @@ impl Runner {
         }
     }
 
-    /// Processes one page. Progress without derived events becomes a batch only if it `is_due`.
-    async fn read_page(&self, mut deriver: Deriver, is_due: bool) -> Result<Step, RunError> {
+    /// Processes one page. Progress without derived events becomes a batch only if it `is_due`, or ends at a failure.
+    async fn read_page(
+        &self,
+        mut deriver: Deriver,
+        events_max: usize,
+        is_due: bool,
+    ) -> Result<Step, RunError> {
         self.member.intake().memory().pause_read().await;
         let slot = acquire(&self.slots.batches).await;
         let reader = self.member.reader();
         let reader = reader.with_claim(reader.link(&self.name).ok_or(RunError::Interrupted)?.claim);
         self.offload(move || {
-            let caught_up = deriver.read_page(&reader)?;
-            let batch = (deriver.has_events() || (is_due && deriver.has_progress())).then(|| {
+            let end = deriver.read_page(&reader, events_max)?;
+            let is_needed = match end {
+                PageEnd::Failed(_) => deriver.has_moved(),
+                PageEnd::Full | PageEnd::CaughtUp => {
+                    deriver.has_events() || (is_due && deriver.has_progress())
+                }
+            };
+            let batch = is_needed.then(|| {
                 let command = Command::Link(LinkCommand::Advance(deriver.take_advance())).encode();
                 Batch { command, _slot: slot }
             });
-            Ok(Step { deriver, batch, caught_up })
+            Ok(Step { deriver, batch, end })
         })
         .await
     }
@@ -179,12 +209,13 @@ impl Runner {
         working.await
     }
 
-    fn report(&self, error: String) {
+    fn report(&self, error: LinkFailure) {
         let mut shown = self.error.lock();
         if shown.is_none() {
             tracing::warn!(target: "reckon_node::links::runner", link = %self.name, %error, "a link makes no progress");
         }
         *shown = Some(error);
+        self.has_status.store(true, Ordering::Release);
     }
 }
 

@@ -18,7 +18,8 @@ use serde_json::value::RawValue;
 use uuid::Uuid;
 
 use super::definition::{Definition, decode, source_of};
-use super::deriver::Deriver;
+use super::deriver::{Deriver, PageEnd};
+use super::failure::FailedEvent;
 use super::lag::Lag;
 use super::metadata::{SourceEvent, with_origin};
 
@@ -41,7 +42,14 @@ struct Store {
 
 impl Store {
     fn new(filter: &str, transform: &str) -> Self {
-        let message = definition(filter, transform);
+        Self::with(definition(filter, transform))
+    }
+
+    fn skipping(filter: &str, transform: &str) -> Self {
+        Self::with(v1::LinkDefinition { skip_failed: true, ..definition(filter, transform) })
+    }
+
+    fn with(message: v1::LinkDefinition) -> Self {
         let compiled = Arc::new(Definition::compile(&message).unwrap());
         let run = LinkRun { creation: CREATION, generation: 0 };
         let deriver = Deriver::new(message.name.clone(), run, compiled, 0);
@@ -72,25 +80,51 @@ impl Store {
         let event_id = Uuid::from_u128(self.index.into());
         let mut draft = EventDraft::new(event_id, "Placed", data.as_bytes());
         draft.metadata = metadata;
+        self.append_draft(stream_id, draft);
+        event_id
+    }
+
+    fn append_draft(&mut self, stream_id: &str, draft: EventDraft<'_>) {
         let record = encode_record(stream_id, &[draft]).unwrap();
         let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
         self.apply(&Command::Append { appends, condition: None, checks: Vec::new() });
-        event_id
     }
 
     /// Runs the link to the end of its source. Returns the number of its commands.
     fn catch_up(&mut self) -> u64 {
         let before = self.index;
+        assert_eq!(self.run(), PageEnd::CaughtUp);
+        self.index - before
+    }
+
+    /// Runs the link to an event that fails.
+    fn fail(&mut self) -> FailedEvent {
+        let PageEnd::Failed(event) = self.run() else { panic!("no event fails") };
+        assert_eq!(self.link().next_position, Some(event.position));
+        event
+    }
+
+    fn run(&mut self) -> PageEnd {
         loop {
-            let caught_up = self.deriver.read_page(&self.reader).unwrap();
-            if self.deriver.has_progress() {
+            let end = self.deriver.read_page(&self.reader, limits::READ_PAGE_EVENTS_MAX).unwrap();
+            let is_stopped = matches!(end, PageEnd::Failed(_)) && self.deriver.has_moved();
+            if is_stopped || self.deriver.has_progress() {
                 let advance = self.deriver.take_advance();
                 self.apply(&Command::Link(LinkCommand::Advance(advance)));
             }
-            if caught_up {
-                return self.index - before;
+            if end != PageEnd::Full {
+                return end;
             }
         }
+    }
+
+    /// Skips an event, and continues at the checkpoint like a new task.
+    fn skip(&mut self, event: &FailedEvent) {
+        let run = self.link().run;
+        self.apply(&Command::Link(LinkCommand::Advance(event.skip("paid".to_owned(), run))));
+        let link = self.link();
+        let compiled = Arc::new(Definition::compile(&decode(&link).unwrap()).unwrap());
+        self.deriver = Deriver::new("paid".to_owned(), run, compiled, link.next_position.unwrap());
     }
 
     fn link(&self) -> Arc<LinkState> {
@@ -163,15 +197,87 @@ fn unclear_version_is_not_stated_by_copying_it() {
 }
 
 #[test]
-fn failed_filter_skips_and_failed_transform_copies() {
-    let mut store = Store::new("event.data.total > 1", "{'data': event.data.missing}");
-    for data in [r#"{"total": 0}"#, "{}", r#"{"total": 2}"#] {
+fn failed_expression_stops_before_its_event() {
+    for (filter, transform, data, cause) in [
+        ("event.data.total > 1", "", "{}", "the filter cannot be evaluated"),
+        ("event.data.total", "", r#"{"total": 1}"#, "the filter returns"),
+        ("", "{'data': event.data.total}", r#"{"card": 1}"#, "the transform cannot be evaluated"),
+        ("", "{'data': omit(event.data, 'card')}", "card=1", "the transform"),
+    ] {
+        let mut store = Store::new(filter, transform);
+        store.append("carts-1", "{}", b"");
+        store.append("orders-1", data, b"");
+        store.append("orders-1", r#"{"total": 2}"#, b"");
+        for _ in 0..2 {
+            let error = store.fail().to_string();
+            assert!(error.starts_with(&format!("event at position 1: {cause}")), "{error}");
+        }
+        assert_eq!(store.counters(), [0, 0, 0]);
+    }
+}
+
+#[test]
+fn repeated_skip_leaves_the_next_failed_event() {
+    let mut store = Store::new("", "{'data': event.data.total}");
+    for data in [r#"{"total": 1}"#, "{}", "{}", r#"{"total": 2}"#] {
+        store.append("orders-1", data, b"");
+    }
+    let first = store.fail();
+    assert_eq!(store.counters(), [1, 1, 0]);
+    store.skip(&first);
+    store.skip(&first);
+    let second = store.fail();
+    assert_eq!([first.position, second.position], [1, 2]);
+    assert!(FailedEvent::is_last_skipped(&store.link(), 1));
+    assert!(!FailedEvent::is_last_skipped(&store.link(), 2));
+    store.skip(&second);
+    store.catch_up();
+    assert_eq!(store.counters(), [4, 2, 2]);
+}
+
+#[test]
+fn skip_failed_counts_and_copies_no_original() {
+    let mut store = Store::skipping("event.data.total > 1", "{'data': event.data.city}");
+    for data in [r#"{"total": 0}"#, "{}", r#"{"total": 2}"#, r#"{"total": 2, "city": 7}"#] {
         store.append("orders-1", data, b"");
     }
     store.catch_up();
-    assert_eq!(store.counters(), [3, 1, 2]);
-    assert_eq!(store.events()[0].event().data, br#"{"total": 2}"#);
+    assert_eq!(store.counters(), [4, 1, 2]);
+    assert_eq!(store.events()[0].event().data, b"7");
     assert!(store.link().tally.last_error.starts_with("event at position 2: the transform"));
+}
+
+#[test]
+fn guarded_filter_passes_events_of_other_shapes() {
+    let filter = "type(event.data) == map && has(event.data.total) && event.data.total > 1";
+    let mut store = Store::new(filter, "{'data': event.data.total}");
+    for data in ["{}", "", "plain text", "7", "[1]", r#""a""#, r#"{"total": 2}"#] {
+        store.append("orders-1", data, b"");
+    }
+    store.catch_up();
+    assert_eq!(store.counters(), [7, 1, 0]);
+}
+
+#[test]
+fn reused_source_id_stops_the_link() {
+    // The first derived event is stored, in the same page, or in an advance that is not applied yet.
+    for first_page in [Some(true), None, Some(false)] {
+        let mut store = Store::new("", "");
+        let event_id = store.append("orders-1", "{}", b"");
+        store.apply(&Command::RaiseLevel(FeatureLevel::HOLDS));
+        if let Some(is_applied) = first_page {
+            store.deriver.read_page(&store.reader, 1).unwrap();
+            if is_applied {
+                store.catch_up();
+            }
+        }
+        let stream_id = "orders-1".to_owned();
+        store.apply(&Command::Delete { stream_id, expectation: Expectation::Any });
+        store.reader = store.reader.with_claim(store.link().claim);
+        store.append_draft("orders-2", EventDraft::new(event_id, "Placed", b"1"));
+        assert!(store.fail().to_string().contains("is in use"), "{first_page:?}");
+        assert_eq!(store.counters(), [1, 1, 0]);
+    }
 }
 
 #[test]
@@ -181,9 +287,8 @@ fn largest_event_passes_and_oversized_one_fails() {
     store.append("orders-1", &large, b"");
     store.append("orders-1", "", large.as_bytes());
     store.append("orders-1", "{}", b"");
-    store.catch_up();
-    assert_eq!(store.counters(), [3, 2, 1]);
-    assert!(store.link().tally.last_error.starts_with("event at position 1: the derived event"));
+    assert!(store.fail().to_string().starts_with("event at position 1: the derived event has"));
+    assert_eq!(store.counters(), [1, 1, 0]);
 }
 
 #[test]
@@ -198,7 +303,7 @@ fn growing_events_are_split_into_batches() {
 
 #[test]
 fn costly_filter_ends_its_batch_early() {
-    let mut store = Store::new("event.data.replace('a', event.data) == ''", "");
+    let mut store = Store::skipping("event.data.replace('a', event.data) == ''", "");
     // Each event uses all of its 36,000 steps.
     for _ in 0..40 {
         store.append("orders-1", &format!("\"{}\"", "a".repeat(2_000)), b"");

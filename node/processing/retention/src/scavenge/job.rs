@@ -40,8 +40,8 @@ pub struct Recent {
 pub enum Streams {
     /// Only this stream, which may be a system stream.
     One(String),
-    /// The stream of a link, unless the link was deleted or created again.
-    Link { name: String, creation: Uuid },
+    /// The stream of a link, unless the link was deleted, created again or updated.
+    Link { name: String, creation: Uuid, definition: Bytes },
     /// All streams that a rule matches, without system streams.
     Matching,
     /// All streams with metadata of the KurrentDB protocol. Its limits at this time replace those of the rules.
@@ -85,8 +85,10 @@ pub(super) struct Choice {
 impl Job {
     /// Whether the job applies retention rules that are not in force any more.
     pub(super) fn is_outdated(&self, reader: &StateReader) -> bool {
-        if let Streams::Link { name, creation } = &self.streams
-            && reader.link(name).is_none_or(|link| link.run.creation != *creation)
+        if let Streams::Link { name, creation, definition } = &self.streams
+            && reader
+                .link(name)
+                .is_none_or(|link| link.run.creation != *creation || link.definition != *definition)
         {
             return true;
         }

@@ -205,7 +205,11 @@ pub fn link_job_at(now_us: u64, name: &str, link: &LinkState, of_rules: &Job) ->
     let events_max = Some(definition.events_max).filter(|events_max| *events_max > 0);
     let removal = Removal::Expired { time_us, events_max };
     (time_us.is_some() || events_max.is_some()).then(|| Job {
-        streams: Streams::Link { name: name.to_owned(), creation: link.run.creation },
+        streams: Streams::Link {
+            name: name.to_owned(),
+            creation: link.run.creation,
+            definition: link.definition.clone(),
+        },
         rules: vec![Rule {
             names: StreamNameFilter::default(),
             removal,

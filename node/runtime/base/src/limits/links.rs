@@ -27,7 +27,7 @@ pub const LINK_BATCHES_MAX: usize = 8;
 /// Most threads that compile and evaluate the expressions of links. With two, one costly link does not block the others.
 pub const LINK_THREADS_MAX: usize = 2;
 
-/// Most requests to create a link that a node works on. Each compiles expressions.
+/// Most requests to create or update a link that a node works on. Each compiles expressions.
 pub const LINK_CREATIONS_MAX: usize = 8;
 
 /// The pause of a link that has reached the end of its source. Events that arrive meanwhile share one batch.
@@ -47,6 +47,12 @@ pub const LINK_RETRY_PAUSE: Duration = Duration::from_secs(1);
 
 /// The interval at which the leader compares its tasks with the started links.
 pub const LINK_CHECK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The longest time that a call waits for the first page of a new task, which shows whether its link has failed.
+pub const LINK_STATUS_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// The interval at which such a call checks the task.
+pub const LINK_STATUS_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Most pages that are read to count the lag of a link. They cover its unwritten positions.
 pub const LINK_LAG_PAGES_MAX: usize = 20;

@@ -14,7 +14,7 @@ const SUBSCRIPTIONS: Definition = Definition::counter(
 const LINKS: Definition = Definition::counter(
     "reckon_link_changes_total",
     &["change"],
-    "Successful requests of clients to this node that change a link: created, started, stopped or deleted",
+    "Successful requests of clients to this node that change a link: created, updated, skipped, started, stopped or deleted",
 );
 const SCHEMAS: Definition = Definition::counter(
     "reckon_schema_changes_total",
@@ -60,6 +60,8 @@ impl ChangeMetrics {
             "Subscriptions/Delete" => (&self.subscriptions, "deleted"),
             "Subscriptions/Reset" => (&self.subscriptions, "reset"),
             "Links/Create" => (&self.links, "created"),
+            "Links/Update" => (&self.links, "updated"),
+            "Links/Skip" => (&self.links, "skipped"),
             "Links/Start" => (&self.links, "started"),
             "Links/Stop" => (&self.links, "stopped"),
             "Links/Delete" => (&self.links, "deleted"),

@@ -16,7 +16,7 @@ const EVENTS: Definition = Definition::counter(
     "reckon_link_events_total",
     &["outcome"],
     "Source events that links processed on this node as the leader; outcome is derived, skipped or failed (also counted \
-     as derived or skipped)",
+     as skipped)",
 );
 const LAG: Definition = Definition::gauge(
     "reckon_link_lag_seconds",

@@ -57,7 +57,9 @@ audited! {
     ReplayParkedRequest { subscription: as_text }
     DiscardParkedRequest { subscription: as_text, all }
 
-    CreateLinkRequest { definition: without_expressions, start }
+    CreateLinkRequest { definition: without_expressions, start, accept_incomplete }
+    UpdateLinkRequest { definition: without_expressions }
+    SkipLinkEventRequest { name, position }
     StartLinkRequest { name }
     StopLinkRequest { name }
     DeleteLinkRequest { name, delete_stream }
@@ -121,7 +123,8 @@ fn without_credentials(url: &str) -> Value {
 /// The filter and the transform of a link can contain values of events.
 fn without_expressions(definition: Option<&v1::LinkDefinition>) -> Value {
     let Some(definition) = definition else { return Value::Null };
-    json!({"name": definition.name, "source": as_text(definition.source.as_ref())})
+    let source = as_text(definition.source.as_ref());
+    json!({"name": definition.name, "source": source, "skip_failed": definition.skip_failed})
 }
 
 /// The headers of a sink, and the path of its URL, often contain a secret.

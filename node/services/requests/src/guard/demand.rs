@@ -186,7 +186,7 @@ demands! {
     ListSubscriptionsRequest
         => |request, holder| holder.require(Self::ACTION, SubscriptionPrefix(&request.prefix));
 
-    CreateLinkRequest => |request, holder| {
+    CreateLinkRequest, UpdateLinkRequest => |request, holder| {
         holder.require(Self::ACTION, Store)?;
         // The service refuses a link without a definition or a source.
         let Some(link) = &request.definition else { return Ok(()) };
@@ -198,7 +198,7 @@ demands! {
         }
         holder.require(StreamAppend, Stream(&link_stream(&link.name)))
     };
-    StartLinkRequest, StopLinkRequest => |request, holder| {
+    StartLinkRequest, StopLinkRequest, SkipLinkEventRequest => |request, holder| {
         holder.require(Self::ACTION, Store)?;
         holder.require(StreamAppend, Stream(&link_stream(&request.name)))
     };

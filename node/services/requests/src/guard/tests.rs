@@ -87,9 +87,13 @@ fn link_needs_its_source_and_own_stream() {
     ] {
         let link = v1::LinkDefinition { source: Some(source), events_max: 1, ..Default::default() };
         let own = ["stream/delete stream/$link:", "stream/append stream/$link:"];
-        let create = v1::CreateLinkRequest { definition: Some(link), start: false };
+        let update = v1::UpdateLinkRequest { definition: Some(link.clone()) };
+        check(&update, &["link/write store", streams, own[0], own[1]]);
+        let create = v1::CreateLinkRequest { definition: Some(link), ..Default::default() };
         check(&create, &["link/write store", streams, own[0], own[1]]);
     }
+    let skip = v1::SkipLinkEventRequest { name: "a".into(), position: Some(1) };
+    check(&skip, &["link/write store", "stream/append stream/$link:a"]);
     let delete = v1::DeleteLinkRequest { name: "a".into(), delete_stream: true };
     check(&delete, &["link/write store", "stream/delete stream/$link:a"]);
 }

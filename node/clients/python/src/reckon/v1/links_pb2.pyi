@@ -21,7 +21,7 @@ LINK_STATUS_STOPPED: LinkStatus
 LINK_STATUS_ERROR: LinkStatus
 
 class LinkDefinition(_message.Message):
-    __slots__ = ("name", "stream_id", "pattern", "all", "filter", "transform", "backfill", "age_ms_max", "events_max")
+    __slots__ = ("name", "stream_id", "pattern", "all", "filter", "transform", "backfill", "age_ms_max", "events_max", "skip_failed")
     NAME_FIELD_NUMBER: _ClassVar[int]
     STREAM_ID_FIELD_NUMBER: _ClassVar[int]
     PATTERN_FIELD_NUMBER: _ClassVar[int]
@@ -31,6 +31,7 @@ class LinkDefinition(_message.Message):
     BACKFILL_FIELD_NUMBER: _ClassVar[int]
     AGE_MS_MAX_FIELD_NUMBER: _ClassVar[int]
     EVENTS_MAX_FIELD_NUMBER: _ClassVar[int]
+    SKIP_FAILED_FIELD_NUMBER: _ClassVar[int]
     name: str
     stream_id: str
     pattern: str
@@ -40,10 +41,11 @@ class LinkDefinition(_message.Message):
     backfill: bool
     age_ms_max: int
     events_max: int
-    def __init__(self, name: _Optional[str] = ..., stream_id: _Optional[str] = ..., pattern: _Optional[str] = ..., all: _Optional[bool] = ..., filter: _Optional[str] = ..., transform: _Optional[str] = ..., backfill: _Optional[bool] = ..., age_ms_max: _Optional[int] = ..., events_max: _Optional[int] = ...) -> None: ...
+    skip_failed: bool
+    def __init__(self, name: _Optional[str] = ..., stream_id: _Optional[str] = ..., pattern: _Optional[str] = ..., all: _Optional[bool] = ..., filter: _Optional[str] = ..., transform: _Optional[str] = ..., backfill: _Optional[bool] = ..., age_ms_max: _Optional[int] = ..., events_max: _Optional[int] = ..., skip_failed: _Optional[bool] = ...) -> None: ...
 
 class Link(_message.Message):
-    __slots__ = ("definition", "status", "link_stream", "created_at_us", "next_position", "processed", "skipped", "failed", "last_event_position", "last_event_epoch_us", "last_error")
+    __slots__ = ("definition", "status", "link_stream", "created_at_us", "next_position", "processed", "skipped", "failed", "last_event_position", "last_event_epoch_us", "last_error", "failed_position")
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
     LINK_STREAM_FIELD_NUMBER: _ClassVar[int]
@@ -55,6 +57,7 @@ class Link(_message.Message):
     LAST_EVENT_POSITION_FIELD_NUMBER: _ClassVar[int]
     LAST_EVENT_EPOCH_US_FIELD_NUMBER: _ClassVar[int]
     LAST_ERROR_FIELD_NUMBER: _ClassVar[int]
+    FAILED_POSITION_FIELD_NUMBER: _ClassVar[int]
     definition: LinkDefinition
     status: LinkStatus
     link_stream: str
@@ -66,29 +69,60 @@ class Link(_message.Message):
     last_event_position: int
     last_event_epoch_us: int
     last_error: str
-    def __init__(self, definition: _Optional[_Union[LinkDefinition, _Mapping]] = ..., status: _Optional[_Union[LinkStatus, str]] = ..., link_stream: _Optional[str] = ..., created_at_us: _Optional[int] = ..., next_position: _Optional[int] = ..., processed: _Optional[int] = ..., skipped: _Optional[int] = ..., failed: _Optional[int] = ..., last_event_position: _Optional[int] = ..., last_event_epoch_us: _Optional[int] = ..., last_error: _Optional[str] = ...) -> None: ...
+    failed_position: int
+    def __init__(self, definition: _Optional[_Union[LinkDefinition, _Mapping]] = ..., status: _Optional[_Union[LinkStatus, str]] = ..., link_stream: _Optional[str] = ..., created_at_us: _Optional[int] = ..., next_position: _Optional[int] = ..., processed: _Optional[int] = ..., skipped: _Optional[int] = ..., failed: _Optional[int] = ..., last_event_position: _Optional[int] = ..., last_event_epoch_us: _Optional[int] = ..., last_error: _Optional[str] = ..., failed_position: _Optional[int] = ...) -> None: ...
 
 class CreateLinkRequest(_message.Message):
-    __slots__ = ("definition", "start")
+    __slots__ = ("definition", "start", "accept_incomplete")
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     START_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     definition: LinkDefinition
     start: bool
-    def __init__(self, definition: _Optional[_Union[LinkDefinition, _Mapping]] = ..., start: _Optional[bool] = ...) -> None: ...
+    accept_incomplete: bool
+    def __init__(self, definition: _Optional[_Union[LinkDefinition, _Mapping]] = ..., start: _Optional[bool] = ..., accept_incomplete: _Optional[bool] = ...) -> None: ...
 
 class CreateLinkResponse(_message.Message):
-    __slots__ = ("link", "created", "removed", "earlier_events", "doubt")
+    __slots__ = ("link", "created", "removed", "doubt")
     LINK_FIELD_NUMBER: _ClassVar[int]
     CREATED_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
-    EARLIER_EVENTS_FIELD_NUMBER: _ClassVar[int]
     DOUBT_FIELD_NUMBER: _ClassVar[int]
     link: Link
     created: bool
     removed: _event_pb2.RemovedEvents
-    earlier_events: int
     doubt: bool
-    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., created: _Optional[bool] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., earlier_events: _Optional[int] = ..., doubt: _Optional[bool] = ...) -> None: ...
+    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., created: _Optional[bool] = ..., removed: _Optional[_Union[_event_pb2.RemovedEvents, _Mapping]] = ..., doubt: _Optional[bool] = ...) -> None: ...
+
+class UpdateLinkRequest(_message.Message):
+    __slots__ = ("definition",)
+    DEFINITION_FIELD_NUMBER: _ClassVar[int]
+    definition: LinkDefinition
+    def __init__(self, definition: _Optional[_Union[LinkDefinition, _Mapping]] = ...) -> None: ...
+
+class UpdateLinkResponse(_message.Message):
+    __slots__ = ("link", "updated")
+    LINK_FIELD_NUMBER: _ClassVar[int]
+    UPDATED_FIELD_NUMBER: _ClassVar[int]
+    link: Link
+    updated: bool
+    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., updated: _Optional[bool] = ...) -> None: ...
+
+class SkipLinkEventRequest(_message.Message):
+    __slots__ = ("name", "position")
+    NAME_FIELD_NUMBER: _ClassVar[int]
+    POSITION_FIELD_NUMBER: _ClassVar[int]
+    name: str
+    position: int
+    def __init__(self, name: _Optional[str] = ..., position: _Optional[int] = ...) -> None: ...
+
+class SkipLinkEventResponse(_message.Message):
+    __slots__ = ("link", "skipped")
+    LINK_FIELD_NUMBER: _ClassVar[int]
+    SKIPPED_FIELD_NUMBER: _ClassVar[int]
+    link: Link
+    skipped: bool
+    def __init__(self, link: _Optional[_Union[Link, _Mapping]] = ..., skipped: _Optional[bool] = ...) -> None: ...
 
 class GetLinkRequest(_message.Message):
     __slots__ = ("name",)

@@ -27,7 +27,8 @@ if _version_not_supported:
 
 class LinksStub:
     """A link derives the stream `$link:<name>` from the events of other streams, with a filter and a transform. It processes
-    each source event exactly once and in order, also across crashes and leader changes.
+    each source event exactly once and in order, also across crashes and leader changes. It stops at an event that it
+    cannot process, until that event is skipped or the link is updated.
 
     Any node accepts every call. Needs feature level 5: until the store has it, every call is refused with FEATURE_LEVEL.
     """
@@ -42,6 +43,16 @@ class LinksStub:
                 '/reckon.v1.Links/Create',
                 request_serializer=reckon_dot_v1_dot_links__pb2.CreateLinkRequest.SerializeToString,
                 response_deserializer=reckon_dot_v1_dot_links__pb2.CreateLinkResponse.FromString,
+                _registered_method=True)
+        self.Update = channel.unary_unary(
+                '/reckon.v1.Links/Update',
+                request_serializer=reckon_dot_v1_dot_links__pb2.UpdateLinkRequest.SerializeToString,
+                response_deserializer=reckon_dot_v1_dot_links__pb2.UpdateLinkResponse.FromString,
+                _registered_method=True)
+        self.Skip = channel.unary_unary(
+                '/reckon.v1.Links/Skip',
+                request_serializer=reckon_dot_v1_dot_links__pb2.SkipLinkEventRequest.SerializeToString,
+                response_deserializer=reckon_dot_v1_dot_links__pb2.SkipLinkEventResponse.FromString,
                 _registered_method=True)
         self.Get = channel.unary_unary(
                 '/reckon.v1.Links/Get',
@@ -77,15 +88,33 @@ class LinksStub:
 
 class LinksServicer:
     """A link derives the stream `$link:<name>` from the events of other streams, with a filter and a transform. It processes
-    each source event exactly once and in order, also across crashes and leader changes.
+    each source event exactly once and in order, also across crashes and leader changes. It stops at an event that it
+    cannot process, until that event is skipped or the link is updated.
 
     Any node accepts every call. Needs feature level 5: until the store has it, every call is refused with FEATURE_LEVEL.
     """
 
     def Create(self, request, context):
         """Creates a link. Changes nothing if it exists with the same definition; another definition is refused with
-        LINK_EXISTS. Also needs the rights `stream/read` on the source and `stream/append` on the link's stream, and with
-        retention `stream/delete` on that stream.
+        LINK_EXISTS. A new link is refused with LINK_STREAM_EXISTS while the stream of an earlier link with its name exists,
+        and with EVENTS_MISSING if its backfill would lack removed events. Also needs the rights `stream/read` on the source
+        and `stream/append` on the link's stream, and with retention `stream/delete` on that stream.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Update(self, request, context):
+        """Replaces the definition of a link, from its checkpoint on. The derived events stay. Safe to repeat. Needs feature
+        level 10, and the same rights as Create.
+        """
+        context.set_code(grpc.StatusCode.UNIMPLEMENTED)
+        context.set_details('Method not implemented!')
+        raise NotImplementedError('Method not implemented!')
+
+    def Skip(self, request, context):
+        """Skips the event at which a link has failed, and counts it. Safe to repeat: it skips only the named position. Also
+        needs `stream/append` on its stream.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -142,6 +171,16 @@ def add_LinksServicer_to_server(servicer, server):
                     request_deserializer=reckon_dot_v1_dot_links__pb2.CreateLinkRequest.FromString,
                     response_serializer=reckon_dot_v1_dot_links__pb2.CreateLinkResponse.SerializeToString,
             ),
+            'Update': grpc.unary_unary_rpc_method_handler(
+                    servicer.Update,
+                    request_deserializer=reckon_dot_v1_dot_links__pb2.UpdateLinkRequest.FromString,
+                    response_serializer=reckon_dot_v1_dot_links__pb2.UpdateLinkResponse.SerializeToString,
+            ),
+            'Skip': grpc.unary_unary_rpc_method_handler(
+                    servicer.Skip,
+                    request_deserializer=reckon_dot_v1_dot_links__pb2.SkipLinkEventRequest.FromString,
+                    response_serializer=reckon_dot_v1_dot_links__pb2.SkipLinkEventResponse.SerializeToString,
+            ),
             'Get': grpc.unary_unary_rpc_method_handler(
                     servicer.Get,
                     request_deserializer=reckon_dot_v1_dot_links__pb2.GetLinkRequest.FromString,
@@ -182,7 +221,8 @@ def add_LinksServicer_to_server(servicer, server):
  # This class is part of an EXPERIMENTAL API.
 class Links:
     """A link derives the stream `$link:<name>` from the events of other streams, with a filter and a transform. It processes
-    each source event exactly once and in order, also across crashes and leader changes.
+    each source event exactly once and in order, also across crashes and leader changes. It stops at an event that it
+    cannot process, until that event is skipped or the link is updated.
 
     Any node accepts every call. Needs feature level 5: until the store has it, every call is refused with FEATURE_LEVEL.
     """
@@ -204,6 +244,60 @@ class Links:
             '/reckon.v1.Links/Create',
             reckon_dot_v1_dot_links__pb2.CreateLinkRequest.SerializeToString,
             reckon_dot_v1_dot_links__pb2.CreateLinkResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Update(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/reckon.v1.Links/Update',
+            reckon_dot_v1_dot_links__pb2.UpdateLinkRequest.SerializeToString,
+            reckon_dot_v1_dot_links__pb2.UpdateLinkResponse.FromString,
+            options,
+            channel_credentials,
+            insecure,
+            call_credentials,
+            compression,
+            wait_for_ready,
+            timeout,
+            metadata,
+            _registered_method=True)
+
+    @staticmethod
+    def Skip(request,
+            target,
+            options=(),
+            channel_credentials=None,
+            call_credentials=None,
+            insecure=False,
+            compression=None,
+            wait_for_ready=None,
+            timeout=None,
+            metadata=None):
+        return grpc.experimental.unary_unary(
+            request,
+            target,
+            '/reckon.v1.Links/Skip',
+            reckon_dot_v1_dot_links__pb2.SkipLinkEventRequest.SerializeToString,
+            reckon_dot_v1_dot_links__pb2.SkipLinkEventResponse.FromString,
             options,
             channel_credentials,
             insecure,

@@ -598,12 +598,14 @@ class Notice(_message.Message):
     def __init__(self, position: _Optional[int] = ..., epoch_us: _Optional[int] = ..., feature: _Optional[_Union[Feature, str]] = ..., change: _Optional[_Union[Change, str]] = ..., stream: _Optional[_Union[StreamInfo, _Mapping]] = ..., subscription: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ..., snapshots: _Optional[_Union[ChangedSnapshots, _Mapping]] = ..., scavenged: _Optional[_Iterable[_Union[StreamInfo, _Mapping]]] = ..., link: _Optional[_Union[ChangedLink, _Mapping]] = ..., schema: _Optional[_Union[_schemas_pb2.Schema, _Mapping]] = ...) -> None: ...
 
 class ChangedLink(_message.Message):
-    __slots__ = ("definition", "started")
+    __slots__ = ("definition", "started", "redefined")
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     STARTED_FIELD_NUMBER: _ClassVar[int]
+    REDEFINED_FIELD_NUMBER: _ClassVar[int]
     definition: _links_pb2.LinkDefinition
     started: bool
-    def __init__(self, definition: _Optional[_Union[_links_pb2.LinkDefinition, _Mapping]] = ..., started: _Optional[bool] = ...) -> None: ...
+    redefined: bool
+    def __init__(self, definition: _Optional[_Union[_links_pb2.LinkDefinition, _Mapping]] = ..., started: _Optional[bool] = ..., redefined: _Optional[bool] = ...) -> None: ...
 
 class ChangedSnapshots(_message.Message):
     __slots__ = ("stream_id", "versions")

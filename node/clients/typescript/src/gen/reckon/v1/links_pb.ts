@@ -13,10 +13,10 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/links.proto.
  */
 export const file_reckon_v1_links: GenFile = /*@__PURE__*/
-  fileDesc("ChVyZWNrb24vdjEvbGlua3MucHJvdG8SCXJlY2tvbi52MSK8AQoOTGlua0RlZmluaXRpb24SDAoEbmFtZRgBIAEoCRITCglzdHJlYW1faWQYAiABKAlIABIRCgdwYXR0ZXJuGAMgASgJSAASDQoDYWxsGAQgASgISAASDgoGZmlsdGVyGAUgASgJEhEKCXRyYW5zZm9ybRgGIAEoCRIQCghiYWNrZmlsbBgHIAEoCBISCgphZ2VfbXNfbWF4GAggASgEEhIKCmV2ZW50c19tYXgYCSABKARCCAoGc291cmNlItUCCgRMaW5rEi0KCmRlZmluaXRpb24YASABKAsyGS5yZWNrb24udjEuTGlua0RlZmluaXRpb24SJQoGc3RhdHVzGAIgASgOMhUucmVja29uLnYxLkxpbmtTdGF0dXMSEwoLbGlua19zdHJlYW0YAyABKAkSFQoNY3JlYXRlZF9hdF91cxgEIAEoBBIaCg1uZXh0X3Bvc2l0aW9uGAUgASgESACIAQESEQoJcHJvY2Vzc2VkGAYgASgEEg8KB3NraXBwZWQYByABKAQSDgoGZmFpbGVkGAggASgEEiAKE2xhc3RfZXZlbnRfcG9zaXRpb24YCSABKARIAYgBARIbChNsYXN0X2V2ZW50X2Vwb2NoX3VzGAogASgEEhIKCmxhc3RfZXJyb3IYCyABKAlCEAoOX25leHRfcG9zaXRpb25CFgoUX2xhc3RfZXZlbnRfcG9zaXRpb24iUQoRQ3JlYXRlTGlua1JlcXVlc3QSLQoKZGVmaW5pdGlvbhgBIAEoCzIZLnJlY2tvbi52MS5MaW5rRGVmaW5pdGlvbhINCgVzdGFydBgCIAEoCCKWAQoSQ3JlYXRlTGlua1Jlc3BvbnNlEh0KBGxpbmsYASABKAsyDy5yZWNrb24udjEuTGluaxIPCgdjcmVhdGVkGAIgASgIEikKB3JlbW92ZWQYAyABKAsyGC5yZWNrb24udjEuUmVtb3ZlZEV2ZW50cxIWCg5lYXJsaWVyX2V2ZW50cxgEIAEoBBINCgVkb3VidBgFIAEoCCIeCg5HZXRMaW5rUmVxdWVzdBIMCgRuYW1lGAEgASgJIjAKD0dldExpbmtSZXNwb25zZRIdCgRsaW5rGAEgASgLMg8ucmVja29uLnYxLkxpbmsiEgoQTGlzdExpbmtzUmVxdWVzdCIzChFMaXN0TGlua3NSZXNwb25zZRIeCgVsaW5rcxgBIAMoCzIPLnJlY2tvbi52MS5MaW5rIiAKEFN0YXJ0TGlua1JlcXVlc3QSDAoEbmFtZRgBIAEoCSJsChFTdGFydExpbmtSZXNwb25zZRIdCgRsaW5rGAEgASgLMg8ucmVja29uLnYxLkxpbmsSKQoHcmVtb3ZlZBgCIAEoCzIYLnJlY2tvbi52MS5SZW1vdmVkRXZlbnRzEg0KBWRvdWJ0GAMgASgIIh8KD1N0b3BMaW5rUmVxdWVzdBIMCgRuYW1lGAEgASgJIjEKEFN0b3BMaW5rUmVzcG9uc2USHQoEbGluaxgBIAEoCzIPLnJlY2tvbi52MS5MaW5rIjgKEURlbGV0ZUxpbmtSZXF1ZXN0EgwKBG5hbWUYASABKAkSFQoNZGVsZXRlX3N0cmVhbRgCIAEoCCIsChJEZWxldGVMaW5rUmVzcG9uc2USFgoOc3RyZWFtX2RlbGV0ZWQYASABKAgiHwoPTGlua0luZm9SZXF1ZXN0EgwKBG5hbWUYASABKAkiswEKEExpbmtJbmZvUmVzcG9uc2USHQoEbGluaxgBIAEoCzIPLnJlY2tvbi52MS5MaW5rEhIKCmxhZ19ldmVudHMYAiABKAQSFQoNbGFnX2VzdGltYXRlZBgDIAEoCBIbChNsaW5rX3N0cmVhbV92ZXJzaW9uGAQgASgDEikKB3JlbW92ZWQYBSABKAsyGC5yZWNrb24udjEuUmVtb3ZlZEV2ZW50cxINCgVkb3VidBgGIAEoCCpyCgpMaW5rU3RhdHVzEhsKF0xJTktfU1RBVFVTX1VOU1BFQ0lGSUVEEAASFwoTTElOS19TVEFUVVNfUlVOTklORxABEhcKE0xJTktfU1RBVFVTX1NUT1BQRUQQAhIVChFMSU5LX1NUQVRVU19FUlJPUhADMtkECgVMaW5rcxJZCgZDcmVhdGUSHC5yZWNrb24udjEuQ3JlYXRlTGlua1JlcXVlc3QaHS5yZWNrb24udjEuQ3JlYXRlTGlua1Jlc3BvbnNlIhKyhRwKbGluay93cml0ZbiFHAESSwoDR2V0EhkucmVja29uLnYxLkdldExpbmtSZXF1ZXN0GhoucmVja29uLnYxLkdldExpbmtSZXNwb25zZSINsoUcCWxpbmsvcmVhZBJQCgRMaXN0EhsucmVja29uLnYxLkxpc3RMaW5rc1JlcXVlc3QaHC5yZWNrb24udjEuTGlzdExpbmtzUmVzcG9uc2UiDbKFHAlsaW5rL3JlYWQSVgoFU3RhcnQSGy5yZWNrb24udjEuU3RhcnRMaW5rUmVxdWVzdBocLnJlY2tvbi52MS5TdGFydExpbmtSZXNwb25zZSISsoUcCmxpbmsvd3JpdGW4hRwBElMKBFN0b3ASGi5yZWNrb24udjEuU3RvcExpbmtSZXF1ZXN0GhsucmVja29uLnYxLlN0b3BMaW5rUmVzcG9uc2UiErKFHApsaW5rL3dyaXRluIUcARJZCgZEZWxldGUSHC5yZWNrb24udjEuRGVsZXRlTGlua1JlcXVlc3QaHS5yZWNrb24udjEuRGVsZXRlTGlua1Jlc3BvbnNlIhKyhRwKbGluay93cml0ZbiFHAESTgoESW5mbxIaLnJlY2tvbi52MS5MaW5rSW5mb1JlcXVlc3QaGy5yZWNrb24udjEuTGlua0luZm9SZXNwb25zZSINsoUcCWxpbmsvcmVhZEI8Cg1kZXYucmVja29uLnYxQgpMaW5rc1Byb3RvUAFaHXJlY2tvbi5kZXYvcmVja29uL3YxO3JlY2tvbnYxYgZwcm90bzM", [file_reckon_v1_event, file_reckon_v1_rights]);
+  fileDesc("ChVyZWNrb24vdjEvbGlua3MucHJvdG8SCXJlY2tvbi52MSLRAQoOTGlua0RlZmluaXRpb24SDAoEbmFtZRgBIAEoCRITCglzdHJlYW1faWQYAiABKAlIABIRCgdwYXR0ZXJuGAMgASgJSAASDQoDYWxsGAQgASgISAASDgoGZmlsdGVyGAUgASgJEhEKCXRyYW5zZm9ybRgGIAEoCRIQCghiYWNrZmlsbBgHIAEoCBISCgphZ2VfbXNfbWF4GAggASgEEhIKCmV2ZW50c19tYXgYCSABKAQSEwoLc2tpcF9mYWlsZWQYCiABKAhCCAoGc291cmNlIocDCgRMaW5rEi0KCmRlZmluaXRpb24YASABKAsyGS5yZWNrb24udjEuTGlua0RlZmluaXRpb24SJQoGc3RhdHVzGAIgASgOMhUucmVja29uLnYxLkxpbmtTdGF0dXMSEwoLbGlua19zdHJlYW0YAyABKAkSFQoNY3JlYXRlZF9hdF91cxgEIAEoBBIaCg1uZXh0X3Bvc2l0aW9uGAUgASgESACIAQESEQoJcHJvY2Vzc2VkGAYgASgEEg8KB3NraXBwZWQYByABKAQSDgoGZmFpbGVkGAggASgEEiAKE2xhc3RfZXZlbnRfcG9zaXRpb24YCSABKARIAYgBARIbChNsYXN0X2V2ZW50X2Vwb2NoX3VzGAogASgEEhIKCmxhc3RfZXJyb3IYCyABKAkSHAoPZmFpbGVkX3Bvc2l0aW9uGAwgASgESAKIAQFCEAoOX25leHRfcG9zaXRpb25CFgoUX2xhc3RfZXZlbnRfcG9zaXRpb25CEgoQX2ZhaWxlZF9wb3NpdGlvbiJsChFDcmVhdGVMaW5rUmVxdWVzdBItCgpkZWZpbml0aW9uGAEgASgLMhkucmVja29uLnYxLkxpbmtEZWZpbml0aW9uEg0KBXN0YXJ0GAIgASgIEhkKEWFjY2VwdF9pbmNvbXBsZXRlGAMgASgIIpQBChJDcmVhdGVMaW5rUmVzcG9uc2USHQoEbGluaxgBIAEoCzIPLnJlY2tvbi52MS5MaW5rEg8KB2NyZWF0ZWQYAiABKAgSKQoHcmVtb3ZlZBgDIAEoCzIYLnJlY2tvbi52MS5SZW1vdmVkRXZlbnRzEg0KBWRvdWJ0GAUgASgISgQIBBAFUg5lYXJsaWVyX2V2ZW50cyJCChFVcGRhdGVMaW5rUmVxdWVzdBItCgpkZWZpbml0aW9uGAEgASgLMhkucmVja29uLnYxLkxpbmtEZWZpbml0aW9uIkQKElVwZGF0ZUxpbmtSZXNwb25zZRIdCgRsaW5rGAEgASgLMg8ucmVja29uLnYxLkxpbmsSDwoHdXBkYXRlZBgCIAEoCCJIChRTa2lwTGlua0V2ZW50UmVxdWVzdBIMCgRuYW1lGAEgASgJEhUKCHBvc2l0aW9uGAIgASgESACIAQFCCwoJX3Bvc2l0aW9uIkcKFVNraXBMaW5rRXZlbnRSZXNwb25zZRIdCgRsaW5rGAEgASgLMg8ucmVja29uLnYxLkxpbmsSDwoHc2tpcHBlZBgCIAEoCCIeCg5HZXRMaW5rUmVxdWVzdBIMCgRuYW1lGAEgASgJIjAKD0dldExpbmtSZXNwb25zZRIdCgRsaW5rGAEgASgLMg8ucmVja29uLnYxLkxpbmsiEgoQTGlzdExpbmtzUmVxdWVzdCIzChFMaXN0TGlua3NSZXNwb25zZRIeCgVsaW5rcxgBIAMoCzIPLnJlY2tvbi52MS5MaW5rIiAKEFN0YXJ0TGlua1JlcXVlc3QSDAoEbmFtZRgBIAEoCSJsChFTdGFydExpbmtSZXNwb25zZRIdCgRsaW5rGAEgASgLMg8ucmVja29uLnYxLkxpbmsSKQoHcmVtb3ZlZBgCIAEoCzIYLnJlY2tvbi52MS5SZW1vdmVkRXZlbnRzEg0KBWRvdWJ0GAMgASgIIh8KD1N0b3BMaW5rUmVxdWVzdBIMCgRuYW1lGAEgASgJIjEKEFN0b3BMaW5rUmVzcG9uc2USHQoEbGluaxgBIAEoCzIPLnJlY2tvbi52MS5MaW5rIjgKEURlbGV0ZUxpbmtSZXF1ZXN0EgwKBG5hbWUYASABKAkSFQoNZGVsZXRlX3N0cmVhbRgCIAEoCCIsChJEZWxldGVMaW5rUmVzcG9uc2USFgoOc3RyZWFtX2RlbGV0ZWQYASABKAgiHwoPTGlua0luZm9SZXF1ZXN0EgwKBG5hbWUYASABKAkiswEKEExpbmtJbmZvUmVzcG9uc2USHQoEbGluaxgBIAEoCzIPLnJlY2tvbi52MS5MaW5rEhIKCmxhZ19ldmVudHMYAiABKAQSFQoNbGFnX2VzdGltYXRlZBgDIAEoCBIbChNsaW5rX3N0cmVhbV92ZXJzaW9uGAQgASgDEikKB3JlbW92ZWQYBSABKAsyGC5yZWNrb24udjEuUmVtb3ZlZEV2ZW50cxINCgVkb3VidBgGIAEoCCpyCgpMaW5rU3RhdHVzEhsKF0xJTktfU1RBVFVTX1VOU1BFQ0lGSUVEEAASFwoTTElOS19TVEFUVVNfUlVOTklORxABEhcKE0xJTktfU1RBVFVTX1NUT1BQRUQQAhIVChFMSU5LX1NUQVRVU19FUlJPUhADMpMGCgVMaW5rcxJZCgZDcmVhdGUSHC5yZWNrb24udjEuQ3JlYXRlTGlua1JlcXVlc3QaHS5yZWNrb24udjEuQ3JlYXRlTGlua1Jlc3BvbnNlIhKyhRwKbGluay93cml0ZbiFHAESWQoGVXBkYXRlEhwucmVja29uLnYxLlVwZGF0ZUxpbmtSZXF1ZXN0Gh0ucmVja29uLnYxLlVwZGF0ZUxpbmtSZXNwb25zZSISsoUcCmxpbmsvd3JpdGW4hRwBEl0KBFNraXASHy5yZWNrb24udjEuU2tpcExpbmtFdmVudFJlcXVlc3QaIC5yZWNrb24udjEuU2tpcExpbmtFdmVudFJlc3BvbnNlIhKyhRwKbGluay93cml0ZbiFHAESSwoDR2V0EhkucmVja29uLnYxLkdldExpbmtSZXF1ZXN0GhoucmVja29uLnYxLkdldExpbmtSZXNwb25zZSINsoUcCWxpbmsvcmVhZBJQCgRMaXN0EhsucmVja29uLnYxLkxpc3RMaW5rc1JlcXVlc3QaHC5yZWNrb24udjEuTGlzdExpbmtzUmVzcG9uc2UiDbKFHAlsaW5rL3JlYWQSVgoFU3RhcnQSGy5yZWNrb24udjEuU3RhcnRMaW5rUmVxdWVzdBocLnJlY2tvbi52MS5TdGFydExpbmtSZXNwb25zZSISsoUcCmxpbmsvd3JpdGW4hRwBElMKBFN0b3ASGi5yZWNrb24udjEuU3RvcExpbmtSZXF1ZXN0GhsucmVja29uLnYxLlN0b3BMaW5rUmVzcG9uc2UiErKFHApsaW5rL3dyaXRluIUcARJZCgZEZWxldGUSHC5yZWNrb24udjEuRGVsZXRlTGlua1JlcXVlc3QaHS5yZWNrb24udjEuRGVsZXRlTGlua1Jlc3BvbnNlIhKyhRwKbGluay93cml0ZbiFHAESTgoESW5mbxIaLnJlY2tvbi52MS5MaW5rSW5mb1JlcXVlc3QaGy5yZWNrb24udjEuTGlua0luZm9SZXNwb25zZSINsoUcCWxpbmsvcmVhZEI8Cg1kZXYucmVja29uLnYxQgpMaW5rc1Byb3RvUAFaHXJlY2tvbi5kZXYvcmVja29uL3YxO3JlY2tvbnYxYgZwcm90bzM", [file_reckon_v1_event, file_reckon_v1_rights]);
 
 /**
- * What a link derives. It cannot be changed.
+ * What a link derives. The name, the source and `backfill` cannot be changed.
  *
  * @generated from message reckon.v1.LinkDefinition
  */
@@ -59,15 +59,15 @@ export type LinkDefinition = Message<"reckon.v1.LinkDefinition"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * A CEL expression over `event` with a result of type bool. If it fails, the event is skipped. Empty: every event.
+   * A CEL expression over `event` with a result of type bool. Empty: every event.
    *
    * @generated from field: string filter = 5;
    */
   filter: string;
 
   /**
-   * A CEL expression over `event` that returns a map with any of `data`, `metadata`, `event_type` and `tags`. If it
-   * fails, the original event is appended. Empty: events are copied.
+   * A CEL expression over `event` that returns a map with any of `data`, `metadata`, `event_type` and `tags`.
+   * Empty: events are copied.
    *
    * @generated from field: string transform = 6;
    */
@@ -93,6 +93,14 @@ export type LinkDefinition = Message<"reckon.v1.LinkDefinition"> & {
    * @generated from field: uint64 events_max = 9;
    */
   eventsMax: bigint;
+
+  /**
+   * Skips and counts each event for which the filter or the transform fails, or whose derived event cannot be appended.
+   * False: the link stops at such an event. True needs feature level 10.
+   *
+   * @generated from field: bool skip_failed = 10;
+   */
+  skipFailed: boolean;
 };
 
 /**
@@ -153,7 +161,7 @@ export type Link = Message<"reckon.v1.Link"> & {
   skipped: bigint;
 
   /**
-   * The number of failures on single events.
+   * The number of source events that were skipped after a failure, or released before the link has processed them.
    *
    * @generated from field: uint64 failed = 8;
    */
@@ -174,11 +182,19 @@ export type Link = Message<"reckon.v1.Link"> & {
   lastEventEpochUs: bigint;
 
   /**
-   * Why the status is ERROR; with another status, the last failure on an event. Contains no event data. Empty: none.
+   * Why the status is ERROR; with another status, the failure of the last skipped event. Contains no event data. Empty:
+   * none.
    *
    * @generated from field: string last_error = 11;
    */
   lastError: string;
+
+  /**
+   * The position of the source event at which the link has failed. Absent: the status is not ERROR, or has another cause.
+   *
+   * @generated from field: optional uint64 failed_position = 12;
+   */
+  failedPosition?: bigint | undefined;
 };
 
 /**
@@ -203,6 +219,13 @@ export type CreateLinkRequest = Message<"reckon.v1.CreateLinkRequest"> & {
    * @generated from field: bool start = 2;
    */
   start: boolean;
+
+  /**
+   * Creates the link although its backfill lacks events that were truncated or scavenged.
+   *
+   * @generated from field: bool accept_incomplete = 3;
+   */
+  acceptIncomplete: boolean;
 };
 
 /**
@@ -236,13 +259,6 @@ export type CreateLinkResponse = Message<"reckon.v1.CreateLinkResponse"> & {
   removed?: RemovedEvents | undefined;
 
   /**
-   * For a new link: the number of events that its stream has from an earlier link with this name.
-   *
-   * @generated from field: uint64 earlier_events = 4;
-   */
-  earlierEvents: bigint;
-
-  /**
    * The store cannot tell whether a removed event was selected. This is not an error.
    *
    * @generated from field: bool doubt = 5;
@@ -256,6 +272,98 @@ export type CreateLinkResponse = Message<"reckon.v1.CreateLinkResponse"> & {
  */
 export const CreateLinkResponseSchema: GenMessage<CreateLinkResponse> = /*@__PURE__*/
   messageDesc(file_reckon_v1_links, 3);
+
+/**
+ * @generated from message reckon.v1.UpdateLinkRequest
+ */
+export type UpdateLinkRequest = Message<"reckon.v1.UpdateLinkRequest"> & {
+  /**
+   * The whole new definition. It names the link.
+   *
+   * @generated from field: reckon.v1.LinkDefinition definition = 1;
+   */
+  definition?: LinkDefinition | undefined;
+};
+
+/**
+ * Describes the message reckon.v1.UpdateLinkRequest.
+ * Use `create(UpdateLinkRequestSchema)` to create a new message.
+ */
+export const UpdateLinkRequestSchema: GenMessage<UpdateLinkRequest> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_links, 4);
+
+/**
+ * @generated from message reckon.v1.UpdateLinkResponse
+ */
+export type UpdateLinkResponse = Message<"reckon.v1.UpdateLinkResponse"> & {
+  /**
+   * @generated from field: reckon.v1.Link link = 1;
+   */
+  link?: Link | undefined;
+
+  /**
+   * False: the link had this definition already.
+   *
+   * @generated from field: bool updated = 2;
+   */
+  updated: boolean;
+};
+
+/**
+ * Describes the message reckon.v1.UpdateLinkResponse.
+ * Use `create(UpdateLinkResponseSchema)` to create a new message.
+ */
+export const UpdateLinkResponseSchema: GenMessage<UpdateLinkResponse> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_links, 5);
+
+/**
+ * @generated from message reckon.v1.SkipLinkEventRequest
+ */
+export type SkipLinkEventRequest = Message<"reckon.v1.SkipLinkEventRequest"> & {
+  /**
+   * @generated from field: string name = 1;
+   */
+  name: string;
+
+  /**
+   * Required: the `failed_position` of the link. Another position is refused with INVALID_ARGUMENT, except that of the
+   * last skipped event.
+   *
+   * @generated from field: optional uint64 position = 2;
+   */
+  position?: bigint | undefined;
+};
+
+/**
+ * Describes the message reckon.v1.SkipLinkEventRequest.
+ * Use `create(SkipLinkEventRequestSchema)` to create a new message.
+ */
+export const SkipLinkEventRequestSchema: GenMessage<SkipLinkEventRequest> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_links, 6);
+
+/**
+ * @generated from message reckon.v1.SkipLinkEventResponse
+ */
+export type SkipLinkEventResponse = Message<"reckon.v1.SkipLinkEventResponse"> & {
+  /**
+   * @generated from field: reckon.v1.Link link = 1;
+   */
+  link?: Link | undefined;
+
+  /**
+   * False: the event was skipped before.
+   *
+   * @generated from field: bool skipped = 2;
+   */
+  skipped: boolean;
+};
+
+/**
+ * Describes the message reckon.v1.SkipLinkEventResponse.
+ * Use `create(SkipLinkEventResponseSchema)` to create a new message.
+ */
+export const SkipLinkEventResponseSchema: GenMessage<SkipLinkEventResponse> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_links, 7);
 
 /**
  * @generated from message reckon.v1.GetLinkRequest
@@ -272,7 +380,7 @@ export type GetLinkRequest = Message<"reckon.v1.GetLinkRequest"> & {
  * Use `create(GetLinkRequestSchema)` to create a new message.
  */
 export const GetLinkRequestSchema: GenMessage<GetLinkRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_links, 4);
+  messageDesc(file_reckon_v1_links, 8);
 
 /**
  * @generated from message reckon.v1.GetLinkResponse
@@ -289,7 +397,7 @@ export type GetLinkResponse = Message<"reckon.v1.GetLinkResponse"> & {
  * Use `create(GetLinkResponseSchema)` to create a new message.
  */
 export const GetLinkResponseSchema: GenMessage<GetLinkResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_links, 5);
+  messageDesc(file_reckon_v1_links, 9);
 
 /**
  * @generated from message reckon.v1.ListLinksRequest
@@ -302,7 +410,7 @@ export type ListLinksRequest = Message<"reckon.v1.ListLinksRequest"> & {
  * Use `create(ListLinksRequestSchema)` to create a new message.
  */
 export const ListLinksRequestSchema: GenMessage<ListLinksRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_links, 6);
+  messageDesc(file_reckon_v1_links, 10);
 
 /**
  * @generated from message reckon.v1.ListLinksResponse
@@ -321,7 +429,7 @@ export type ListLinksResponse = Message<"reckon.v1.ListLinksResponse"> & {
  * Use `create(ListLinksResponseSchema)` to create a new message.
  */
 export const ListLinksResponseSchema: GenMessage<ListLinksResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_links, 7);
+  messageDesc(file_reckon_v1_links, 11);
 
 /**
  * @generated from message reckon.v1.StartLinkRequest
@@ -338,7 +446,7 @@ export type StartLinkRequest = Message<"reckon.v1.StartLinkRequest"> & {
  * Use `create(StartLinkRequestSchema)` to create a new message.
  */
 export const StartLinkRequestSchema: GenMessage<StartLinkRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_links, 8);
+  messageDesc(file_reckon_v1_links, 12);
 
 /**
  * @generated from message reckon.v1.StartLinkResponse
@@ -369,7 +477,7 @@ export type StartLinkResponse = Message<"reckon.v1.StartLinkResponse"> & {
  * Use `create(StartLinkResponseSchema)` to create a new message.
  */
 export const StartLinkResponseSchema: GenMessage<StartLinkResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_links, 9);
+  messageDesc(file_reckon_v1_links, 13);
 
 /**
  * @generated from message reckon.v1.StopLinkRequest
@@ -386,7 +494,7 @@ export type StopLinkRequest = Message<"reckon.v1.StopLinkRequest"> & {
  * Use `create(StopLinkRequestSchema)` to create a new message.
  */
 export const StopLinkRequestSchema: GenMessage<StopLinkRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_links, 10);
+  messageDesc(file_reckon_v1_links, 14);
 
 /**
  * @generated from message reckon.v1.StopLinkResponse
@@ -403,7 +511,7 @@ export type StopLinkResponse = Message<"reckon.v1.StopLinkResponse"> & {
  * Use `create(StopLinkResponseSchema)` to create a new message.
  */
 export const StopLinkResponseSchema: GenMessage<StopLinkResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_links, 11);
+  messageDesc(file_reckon_v1_links, 15);
 
 /**
  * @generated from message reckon.v1.DeleteLinkRequest
@@ -427,7 +535,7 @@ export type DeleteLinkRequest = Message<"reckon.v1.DeleteLinkRequest"> & {
  * Use `create(DeleteLinkRequestSchema)` to create a new message.
  */
 export const DeleteLinkRequestSchema: GenMessage<DeleteLinkRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_links, 12);
+  messageDesc(file_reckon_v1_links, 16);
 
 /**
  * @generated from message reckon.v1.DeleteLinkResponse
@@ -446,7 +554,7 @@ export type DeleteLinkResponse = Message<"reckon.v1.DeleteLinkResponse"> & {
  * Use `create(DeleteLinkResponseSchema)` to create a new message.
  */
 export const DeleteLinkResponseSchema: GenMessage<DeleteLinkResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_links, 13);
+  messageDesc(file_reckon_v1_links, 17);
 
 /**
  * @generated from message reckon.v1.LinkInfoRequest
@@ -463,7 +571,7 @@ export type LinkInfoRequest = Message<"reckon.v1.LinkInfoRequest"> & {
  * Use `create(LinkInfoRequestSchema)` to create a new message.
  */
 export const LinkInfoRequestSchema: GenMessage<LinkInfoRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_links, 14);
+  messageDesc(file_reckon_v1_links, 18);
 
 /**
  * @generated from message reckon.v1.LinkInfoResponse
@@ -516,7 +624,7 @@ export type LinkInfoResponse = Message<"reckon.v1.LinkInfoResponse"> & {
  * Use `create(LinkInfoResponseSchema)` to create a new message.
  */
 export const LinkInfoResponseSchema: GenMessage<LinkInfoResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_links, 15);
+  messageDesc(file_reckon_v1_links, 19);
 
 /**
  * @generated from enum reckon.v1.LinkStatus
@@ -553,7 +661,8 @@ export const LinkStatusSchema: GenEnum<LinkStatus> = /*@__PURE__*/
 
 /**
  * A link derives the stream `$link:<name>` from the events of other streams, with a filter and a transform. It processes
- * each source event exactly once and in order, also across crashes and leader changes.
+ * each source event exactly once and in order, also across crashes and leader changes. It stops at an event that it
+ * cannot process, until that event is skipped or the link is updated.
  *
  * Any node accepts every call. Needs feature level 5: until the store has it, every call is refused with FEATURE_LEVEL.
  *
@@ -562,8 +671,9 @@ export const LinkStatusSchema: GenEnum<LinkStatus> = /*@__PURE__*/
 export const Links: GenService<{
   /**
    * Creates a link. Changes nothing if it exists with the same definition; another definition is refused with
-   * LINK_EXISTS. Also needs the rights `stream/read` on the source and `stream/append` on the link's stream, and with
-   * retention `stream/delete` on that stream.
+   * LINK_EXISTS. A new link is refused with LINK_STREAM_EXISTS while the stream of an earlier link with its name exists,
+   * and with EVENTS_MISSING if its backfill would lack removed events. Also needs the rights `stream/read` on the source
+   * and `stream/append` on the link's stream, and with retention `stream/delete` on that stream.
    *
    * @generated from rpc reckon.v1.Links.Create
    */
@@ -571,6 +681,28 @@ export const Links: GenService<{
     methodKind: "unary";
     input: typeof CreateLinkRequestSchema;
     output: typeof CreateLinkResponseSchema;
+  },
+  /**
+   * Replaces the definition of a link, from its checkpoint on. The derived events stay. Safe to repeat. Needs feature
+   * level 10, and the same rights as Create.
+   *
+   * @generated from rpc reckon.v1.Links.Update
+   */
+  update: {
+    methodKind: "unary";
+    input: typeof UpdateLinkRequestSchema;
+    output: typeof UpdateLinkResponseSchema;
+  },
+  /**
+   * Skips the event at which a link has failed, and counts it. Safe to repeat: it skips only the named position. Also
+   * needs `stream/append` on its stream.
+   *
+   * @generated from rpc reckon.v1.Links.Skip
+   */
+  skip: {
+    methodKind: "unary";
+    input: typeof SkipLinkEventRequestSchema;
+    output: typeof SkipLinkEventResponseSchema;
   },
   /**
    * Returns a link with its status and counters.
