@@ -452,6 +452,7 @@ fn server_options(config: &Config, archives: Option<Repository>) -> server::Opti
         health: health_settings(&config.health),
         kurrentdb: config.protocols.kurrentdb.then(|| reckon_kurrentdb::Options {
             address: config.protocols.kurrentdb_address.parse().ok(),
+            accept_incomplete: config.protocols.kurrentdb_accept_incomplete,
         }),
     }
 }

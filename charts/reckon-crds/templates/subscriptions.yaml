@@ -101,10 +101,10 @@ spec:
                 - message: description must have at most 1024 bytes of UTF-8
                   rule: size(bytes(self)) <= 1024
               holdKey:
-                default: false
-                description: >-
-                  If true, a parked event also parks the later events of its key. Otherwise they
-                  are delivered.
+                description: |-
+                  If true, the later events of a key wait behind its parked event. Otherwise they overtake it. Absent: true for a
+                  new subscription; an existing one keeps its value.
+                nullable: true
                 type: boolean
               keyExpression:
                 description: |-

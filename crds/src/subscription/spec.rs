@@ -192,9 +192,10 @@ pub struct SubscriptionSpec {
     #[schemars(range(min = 1, max = 100), extend("format" = "int32"))]
     pub buffer_warning_percent: u32,
 
-    /// If true, a parked event also parks the later events of its key. Otherwise they are delivered.
-    #[serde(default)]
-    pub hold_key: bool,
+    /// If true, the later events of a key wait behind its parked event. Otherwise they overtake it. Absent: true for a
+    /// new subscription; an existing one keeps its value.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold_key: Option<bool>,
 
     /// The HTTP endpoint that receives the events. Absent: consumers connect to the store to receive them.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -55,7 +55,6 @@ fn only_store_and_selector_are_required() {
         "bufferSize": 1000,
         "strategy": "Block",
         "bufferWarningPercent": 80,
-        "holdKey": false,
         "deletionPolicy": "Delete",
     });
     for (field, value) in defaults.as_object().unwrap() {

@@ -12,7 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use clap::{Parser, Subcommand, ValueEnum};
 use reckon_api::{Client, v1::MembersResponse};
 use reckon_e2e_launcher::CONTEXT_VARIABLE;
@@ -226,6 +226,7 @@ async fn verify_events(
 ) -> Result<Report> {
     let events = read_everything(client).await?;
     let verified = check(&events, ledger)?;
+    ensure!(verified.read_back > 0, "no event was read back");
     let counts = ledger.counts();
     progress
         .print("read all events: each acknowledged event exists once, in order and without gaps");
@@ -234,6 +235,7 @@ async fn verify_events(
         .print("read events by type and tag, and by time: the results are complete and correct");
     let expected: Vec<_> = events.iter().filter(|event| is_user_event(event)).collect();
     let consumed = consuming.finish(&expected, DELIVERY_LIMIT).await?;
+    ensure!(consumed.delivered > 0, "no event was delivered to the consumer");
     progress.print(format_args!(
         "consumed {} events, each stream in order; {} were redelivered, {} are missing",
         consumed.delivered, consumed.redelivered, consumed.missing

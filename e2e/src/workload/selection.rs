@@ -31,15 +31,16 @@ pub struct Found {
 pub struct Selection {
     /// Events with a given type and tag.
     pub filtered: Found,
-    /// Events that were appended in the middle third of the run.
+    /// Events that were appended in the time of the middle third of all events.
     pub by_time: Found,
 }
 
-/// Reads events by type and tag, and by time. Fails if a result differs from the matching events in `all`.
+/// Reads events by type and tag, and by time. Fails if a result is empty, or differs from the matching events in `all`.
 pub async fn check_selections(client: &Client, all: &[Event]) -> Result<Selection> {
-    let first = all.first().context("the store is empty")?.epoch_us;
-    let last = all.last().context("the store is empty")?.epoch_us;
-    let (since_us, until_us) = (first + (last - first) / 3, last - (last - first) / 3);
+    let times = all.iter().filter(|event| is_user_event(event)).map(|event| event.epoch_us);
+    let times: Vec<u64> = times.collect();
+    let since_us = *times.get(times.len() / 3).context("the store is empty")?;
+    let until_us = times[times.len() * 2 / 3];
 
     let types = Kind::Types(EventTypes { types: vec![EVENT_TYPE.to_owned()] });
     let tags = Kind::Tags(Tags { tags: vec![TENTH.to_owned()], all: true });
@@ -87,6 +88,7 @@ async fn find<'a>(
     }
     let seconds = started.elapsed().as_secs_f64();
     let expected: Vec<u64> = expected.map(|event| event.position).collect();
+    ensure!(!expected.is_empty(), "no event matches `{asked}`, so its read proves nothing");
     ensure!(
         found == expected,
         "the read with the filter `{asked}` returned {} events, which differ from the {} expected ones",

@@ -59,10 +59,10 @@ const DELIVERY_LIMIT: Duration = Duration::from_mins(3);
 pub async fn sink_receives_all_events_despite_failures(fixture: Arc<Fixture>) -> Result<()> {
     let receiver = Receiver::start(&fixture).await?;
     fixture.apply_store("orders", 3)?;
-    // A high number of retries, so that no event is parked while the receiver is unavailable on a busy machine.
+    // Accepted events follow refused ones in one stream. The outages of the receiver must use up no retries.
     let sink = format!(
         "  poolSize: {SINK_PODS}
-  maxRetries: 100
+  holdKey: false
   sink:
     replicas: {SINK_PODS}
     service:
@@ -288,7 +288,7 @@ pub async fn subscription_in_store_follows_its_resource(fixture: Arc<Fixture>) -
 
     let specified = definition(&client).await?;
     ensure!(specified.pool_size == 3, "{specified:?}");
-    let changed = SubscriptionDefinition { pool_size: 7, hold_key: true, ..specified.clone() };
+    let changed = SubscriptionDefinition { pool_size: 7, max_in_flight: 7, ..specified.clone() };
     client
         .update_subscription(UpdateSubscriptionRequest {
             definition: Some(changed.clone()),
@@ -302,7 +302,7 @@ pub async fn subscription_in_store_follows_its_resource(fixture: Arc<Fixture>) -
     .await?;
     wait_until("a Kubernetes event names the restored fields", SOON, || async {
         let events = fixture.kubectl(&["get", "events", "--output=jsonpath={.items[*].message}"]);
-        let expected = "holdKey, poolSize";
+        let expected = "maxInFlight, poolSize";
         Ok(events.await?.contains(expected).then_some(()))
     })
     .await?;

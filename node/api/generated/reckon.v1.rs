@@ -2732,11 +2732,16 @@ pub struct SubscriptionDefinition {
         deserialize_with = "crate::json::read_optional"
     )]
     pub buffer_warning_percent: u32,
-    /// True: after an event is parked, later events with the same key are parked too, until it is replayed or discarded.
-    /// False: delivery of the key continues with the next event.
-    #[prost(bool, tag = "16")]
-    #[serde(default, deserialize_with = "crate::json::read_switch")]
-    pub hold_key: bool,
+    /// True: after an event is parked, later events with the same key are parked behind it. They follow in order once it is
+    /// replayed or discarded. False: delivery of the key continues with the next event. Absent: true for a new
+    /// subscription; an existing one keeps its value, also in `Update`.
+    #[prost(bool, optional, tag = "16")]
+    #[serde(
+        default,
+        skip_serializing_if = "crate::json::is_default",
+        deserialize_with = "crate::json::read_optional_switch"
+    )]
+    pub hold_key: ::core::option::Option<bool>,
     /// Where the operator, or `reckon sink`, sends the events. Absent: nowhere.
     #[prost(message, optional, tag = "17")]
     #[serde(
@@ -9746,6 +9751,9 @@ pub struct Retry {
     /// The minimum delay before the redelivery, in milliseconds. Absent: the subscription's backoff.
     #[prost(uint64, optional, tag = "3")]
     pub after_ms: ::core::option::Option<u64>,
+    /// Set if the service to which the consumer passes the event has failed.
+    #[prost(enumeration = "Outage", tag = "4")]
+    pub outage: i32,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Park {
@@ -9816,7 +9824,7 @@ pub struct Delivery {
     /// while it waited behind an earlier event of its key, or after `Settle.rest_is_unhandled`.
     #[prost(uint32, tag = "3")]
     pub attempt: u32,
-    /// True: the event was parked and is delivered again because of `ReplayParked`.
+    /// True: the event was parked, and is delivered because of `ReplayParked` or because its key is no longer held.
     #[prost(bool, tag = "4")]
     pub replayed: bool,
     /// The event's key. Events with the same key are delivered in order. Empty: the key is the stream id.
@@ -9953,7 +9961,7 @@ pub struct ReplayParkedRequest {
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReplayParkedResponse {
-    /// The number of events that will be delivered again.
+    /// The number of the requested events that will be delivered again.
     #[prost(uint64, tag = "1")]
     pub replayed: u64,
     /// The number of further events that are no longer parked, because they were removed from their streams.
@@ -10111,6 +10119,40 @@ pub struct FailingEvent {
     /// The reason of its last failure.
     #[prost(string, tag = "6")]
     pub reason: ::prost::alloc::string::String,
+}
+/// Whether the service behind a consumer is unavailable. Such a failure waits at least for the subscription's backoff.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Outage {
+    /// The event has caused the failure, which uses up a retry.
+    Unspecified = 0,
+    /// The service is unreachable, or says that it is unavailable. The failure uses up no retry.
+    Certain = 1,
+    /// The service or the event can be the cause, as of a timeout. The failure uses up a retry only if an event that was
+    /// delivered after the previous failure is acknowledged.
+    Possible = 2,
+}
+impl Outage {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "OUTAGE_UNSPECIFIED",
+            Self::Certain => "OUTAGE_CERTAIN",
+            Self::Possible => "OUTAGE_POSSIBLE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "OUTAGE_UNSPECIFIED" => Some(Self::Unspecified),
+            "OUTAGE_CERTAIN" => Some(Self::Certain),
+            "OUTAGE_POSSIBLE" => Some(Self::Possible),
+            _ => None,
+        }
+    }
 }
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
 #[repr(i32)]
@@ -10356,7 +10398,8 @@ pub mod subscriptions_client {
             )
         }
         /// Moves the checkpoint backward or forward. Pending deliveries become invalid, and their later acks are ignored.
-        /// Consumers stay connected. Parked events stay parked.
+        /// Consumers stay connected. Parked events stay parked, except those from the new checkpoint on that hold their keys:
+        /// they are delivered again at their places.
         pub async fn reset(
             &mut self,
             request: impl tonic::IntoRequest<super::ResetSubscriptionRequest>,
@@ -10450,7 +10493,9 @@ pub mod subscriptions_client {
                     .await?,
             )
         }
-        /// Delivers parked events again, before the other events of their keys.
+        /// Delivers parked events again, before the other events of their keys. The events that are held behind them follow in
+        /// order. Refused with INVALID_ARGUMENT if an event would overtake a parked one that holds its key. At most 10,000
+        /// events are replayed at a time: if further ones stay parked, the call fails with LIMIT_EXCEEDED, and can be repeated.
         pub async fn replay_parked(
             &mut self,
             request: impl tonic::IntoRequest<super::ReplayParkedRequest>,
@@ -10468,7 +10513,8 @@ pub mod subscriptions_client {
                     .await?,
             )
         }
-        /// Removes events from the list of parked events. They are not delivered again.
+        /// Removes events from the list of parked events. They are not delivered again. The events that are held behind them
+        /// follow in order.
         pub async fn discard_parked(
             &mut self,
             request: impl tonic::IntoRequest<super::DiscardParkedRequest>,
@@ -10570,7 +10616,8 @@ pub mod subscriptions_server {
             tonic::Status,
         >;
         /// Moves the checkpoint backward or forward. Pending deliveries become invalid, and their later acks are ignored.
-        /// Consumers stay connected. Parked events stay parked.
+        /// Consumers stay connected. Parked events stay parked, except those from the new checkpoint on that hold their keys:
+        /// they are delivered again at their places.
         async fn reset(
             &self,
             request: tonic::Request<super::ResetSubscriptionRequest>,
@@ -10615,7 +10662,9 @@ pub mod subscriptions_server {
             tonic::Response<super::ListParkedResponse>,
             tonic::Status,
         >;
-        /// Delivers parked events again, before the other events of their keys.
+        /// Delivers parked events again, before the other events of their keys. The events that are held behind them follow in
+        /// order. Refused with INVALID_ARGUMENT if an event would overtake a parked one that holds its key. At most 10,000
+        /// events are replayed at a time: if further ones stay parked, the call fails with LIMIT_EXCEEDED, and can be repeated.
         async fn replay_parked(
             &self,
             request: tonic::Request<super::ReplayParkedRequest>,
@@ -10623,7 +10672,8 @@ pub mod subscriptions_server {
             tonic::Response<super::ReplayParkedResponse>,
             tonic::Status,
         >;
-        /// Removes events from the list of parked events. They are not delivered again.
+        /// Removes events from the list of parked events. They are not delivered again. The events that are held behind them
+        /// follow in order.
         async fn discard_parked(
             &self,
             request: tonic::Request<super::DiscardParkedRequest>,

@@ -45,8 +45,11 @@ pub enum Field<'a> {
         value: &'a mut String,
         bytes_max: usize,
     },
-    /// The default is `false`.
-    Flag(&'a mut bool),
+    /// The default is only for new subscriptions: see [`v1::SubscriptionDefinition::fill_flags`].
+    Flag {
+        value: &'a mut Option<bool>,
+        default: bool,
+    },
 }
 
 /// A field with a number.
@@ -95,7 +98,7 @@ impl Field<'_> {
                 value.get().is_none_or(|number| number == *default)
             }
             Self::Text { value, .. } => value.is_empty(),
-            Self::Flag(value) => !**value,
+            Self::Flag { value, default } => value.is_none_or(|flag| flag == *default),
         }
     }
 
@@ -103,7 +106,7 @@ impl Field<'_> {
         match self {
             Self::Number { value, default, .. } => value.set(default),
             Self::Text { value, .. } => value.clear(),
-            Self::Flag(value) => *value = false,
+            Self::Flag { value, .. } => *value = None,
         }
     }
 }
@@ -138,6 +141,7 @@ impl v1::SubscriptionDefinition {
     /// All settings. Those of the sink are included only if the definition has one.
     pub fn settings(&mut self) -> Vec<Setting<'_>> {
         let backoff_ms_max = self.retry_backoff_ms_min.max(30_000);
+        let holds_key = !self.is_of_kurrentdb();
         let mut settings = vec![
             Setting {
                 name: "description",
@@ -205,16 +209,31 @@ impl v1::SubscriptionDefinition {
             ),
             Setting {
                 name: "hold_key",
-                help: "When an event is parked, also park the later events of its key.",
+                help: "Hold the later events of a key behind its parked event. With false, they overtake it.",
                 feature_level: FIRST_LEVEL,
-                field: Field::Flag(&mut self.hold_key),
+                field: Field::Flag { value: &mut self.hold_key, default: holds_key },
             },
         ];
         settings.extend(self.sink.iter_mut().flat_map(v1::Sink::settings));
         settings
     }
 
-    /// Sets every field that has a default and is not set.
+    /// Sets the flags that are not set: to those of the existing subscription, or to their defaults for a new one. In
+    /// the definition of an existing subscription, a flag that is not set is false.
+    pub fn fill_flags(&mut self, existing: Option<&Self>) {
+        let mut existing = existing.cloned();
+        let existing = existing.as_mut().map(Self::settings);
+        for Setting { name, field, .. } in self.settings() {
+            let Field::Flag { value, default } = field else { continue };
+            let kept = existing.iter().flatten().find(|setting| setting.name == name);
+            value.get_or_insert(match kept.map(|setting| &setting.field) {
+                Some(Field::Flag { value, .. }) => **value == Some(true),
+                _ => default,
+            });
+        }
+    }
+
+    /// Sets every field that has a default and is not set, except for the flags.
     pub fn fill_defaults(&mut self) {
         for setting in self.settings() {
             if let Field::Number { value, default, .. } = setting.field {
@@ -234,6 +253,7 @@ impl v1::SubscriptionDefinition {
 
     /// Takes the fields that can change, and are not set, from another definition.
     pub fn inherit_omitted(&mut self, mut other: Self) {
+        self.fill_flags(Some(&other));
         if self.strategy == 0 {
             self.strategy = other.strategy;
         }
@@ -252,7 +272,6 @@ impl v1::SubscriptionDefinition {
                 {
                     value.clone_from(other);
                 }
-                (Field::Flag(value), Field::Flag(other)) => *value |= *other,
                 _ => {}
             }
         }
@@ -354,9 +373,25 @@ mod tests {
     }
 
     #[test]
+    fn omitted_flag_is_kept_or_has_its_default() {
+        let with = |hold_key| v1::SubscriptionDefinition { hold_key, ..Default::default() };
+        for (given, existing, expected) in [
+            (None, None, true),
+            (Some(false), None, false),
+            (None, Some(with(None)), false),
+            (None, Some(with(Some(true))), true),
+            (Some(false), Some(with(Some(true))), false),
+        ] {
+            let mut definition = with(given);
+            definition.fill_flags(existing.as_ref());
+            assert_eq!(definition.hold_key, Some(expected), "{given:?} {existing:?}");
+        }
+    }
+
+    #[test]
     fn only_settings_above_the_level_are_reset() {
         let plain =
-            v1::SubscriptionDefinition { pool_size: 7, hold_key: true, ..Default::default() };
+            v1::SubscriptionDefinition { pool_size: 7, hold_key: Some(true), ..Default::default() };
         let described =
             v1::SubscriptionDefinition { description: "orders".to_owned(), ..plain.clone() };
         for (level, expected, needed) in [(0, &plain, 1), (1, &plain, 1), (2, &described, 2)] {
@@ -371,7 +406,7 @@ mod tests {
     fn differences_name_the_fields() {
         let one = v1::SubscriptionDefinition { pool_size: 2, ..Default::default() };
         let sink = Some(v1::Sink::default());
-        let other = v1::SubscriptionDefinition { sink, hold_key: true, ..one.clone() };
+        let other = v1::SubscriptionDefinition { sink, hold_key: Some(true), ..one.clone() };
         assert_eq!(one.differences(&one), BTreeSet::new());
         assert_eq!(
             one.differences(&other),

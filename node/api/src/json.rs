@@ -16,11 +16,17 @@ pub fn read_optional<'de, T: Deserialize<'de> + Default, D: Deserializer<'de>>(
 
 /// Reads a switch that may be null, or a word such as `yes`.
 pub fn read_switch<'de, D: Deserializer<'de>>(from: D) -> Result<bool, D::Error> {
+    read_optional_switch(from).map(Option::unwrap_or_default)
+}
+
+/// Like [`read_switch`], but null is `None`.
+pub fn read_optional_switch<'de, D: Deserializer<'de>>(from: D) -> Result<Option<bool>, D::Error> {
     let value = serde_json::Value::deserialize(from)?;
     let switch = value.as_bool().or_else(|| value.as_str().and_then(crate::text::switch));
-    switch
-        .or(value.is_null().then_some(false))
-        .ok_or_else(|| serde::de::Error::custom(format!("expected true or false, found {value}")))
+    if switch.is_none() && !value.is_null() {
+        return Err(serde::de::Error::custom(format!("expected true or false, found {value}")));
+    }
+    Ok(switch)
 }
 
 /// Writes the name of an enum's value.

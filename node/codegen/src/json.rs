@@ -98,10 +98,14 @@ fn path(name: &str) -> String {
     format!(".reckon.v1.{name}")
 }
 
-/// The attribute of a field that may be absent. It is left out if it is not set, except a `bool`.
+/// The attribute of a field that may be absent. It is left out if it is not set, except a `bool` without presence.
 fn optional(field: &FieldDescriptorProto) -> String {
     const SKIP: &str = "skip_serializing_if = \"crate::json::is_default\"";
     match field.r#type() {
+        Type::Bool if field.proto3_optional() => {
+            let read = "deserialize_with = \"crate::json::read_optional_switch\"";
+            format!("#[serde(default, {SKIP}, {read})]")
+        }
         Type::Bool => {
             "#[serde(default, deserialize_with = \"crate::json::read_switch\")]".to_owned()
         }

@@ -200,7 +200,12 @@ impl TestConsumer {
     }
 
     pub fn retry(&self, delivery: &v1::Delivery, reason: &str, after_ms: Option<u64>) {
-        let retry = vec![v1::Retry { id: delivery.id, reason: reason.to_owned(), after_ms }];
+        let retry = vec![v1::Retry {
+            id: delivery.id,
+            reason: reason.to_owned(),
+            after_ms,
+            ..v1::Retry::default()
+        }];
         self.consumption.settle(v1::Settle { retry, ..v1::Settle::default() });
     }
 

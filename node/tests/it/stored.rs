@@ -110,6 +110,10 @@ fn is_kept(then: &Value, now: &Value) -> bool {
     let (Value::Object(then), Value::Object(now)) = (then, now) else { return then == now };
     then.iter().all(|(name, then)| {
         let written_by_user = matches!(name.as_str(), "data" | "metadata");
+        // Releases before 0.3.0 have shown no time for the notices before the first event.
+        if name == "epoch_us" && *then == 0 {
+            return now.get(name) == now.get("occurred_at_us");
+        }
         now.get(name).is_some_and(|now| then == now || !written_by_user && is_kept(then, now))
     })
 }

@@ -84,7 +84,7 @@ fn copy_settings(
                 value.set(milliseconds(duration).ok_or(Error::Duration { field: name })?);
             }
             (Field::Text { value, .. }, Some(Value::String(text))) => value.clone_from(text),
-            (Field::Flag(value), Some(Value::Bool(flag))) => *value = *flag,
+            (Field::Flag { value, .. }, Some(Value::Bool(flag))) => *value = Some(*flag),
             // The field is absent.
             _ => {}
         }
@@ -221,7 +221,12 @@ pub fn difference(
     stored: &v1::SubscriptionDefinition,
 ) -> Difference {
     let mut difference = Difference::default();
-    for field in filled(wanted.clone()).differences(&filled(stored.clone())) {
+    let complete = |definition: &v1::SubscriptionDefinition| {
+        let mut definition = filled(definition.clone());
+        definition.fill_flags(Some(stored));
+        definition
+    };
+    for field in complete(wanted).differences(&complete(stored)) {
         let is_fixed = v1::SubscriptionDefinition::FIXED_FIELDS.contains(&field.as_str());
         let fields = if is_fixed { &mut difference.fixed } else { &mut difference.changeable };
         // Both fields of `retryBackoff` are one field of the specification.

@@ -24,6 +24,8 @@ pub enum Outcome {
     Skip,
     /// The event must be redelivered: the reason, and the delay in milliseconds.
     Retry(String, Option<u64>),
+    /// Like `Retry`, because of an outage.
+    Unavailable(String, Option<u64>, v1::Outage),
     /// The event is parked: the reason.
     Park(String),
 }
@@ -228,8 +230,12 @@ impl Stock {
         for v1::Park { id, reason } in settle.park {
             self.settle_one(id, Outcome::Park(reason));
         }
-        for v1::Retry { id, reason, after_ms } in settle.retry {
-            self.settle_one(id, Outcome::Retry(reason, after_ms));
+        for retry in settle.retry {
+            let outcome = match retry.outage() {
+                v1::Outage::Unspecified => Outcome::Retry(retry.reason, retry.after_ms),
+                outage => Outcome::Unavailable(retry.reason, retry.after_ms, outage),
+            };
+            self.settle_one(retry.id, outcome);
         }
     }
 
@@ -241,7 +247,7 @@ impl Stock {
         let item = &mut self.items[usize::try_from(position).expect("an index")];
         let attempt = item.attempts;
         let key = item.key.clone();
-        if matches!(outcome, Outcome::Retry(..)) {
+        if matches!(outcome, Outcome::Retry(..) | Outcome::Unavailable(..)) {
             self.invalidate_from(&key, position);
         } else {
             item.state = State::Done;

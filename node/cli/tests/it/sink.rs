@@ -243,6 +243,24 @@ async fn only_the_refused_event_is_parked() {
 }
 
 #[tokio::test]
+async fn failed_batch_uses_no_retries_of_others() {
+    let server = Server::default();
+    let sink = v1::Sink { batch_max: 10, concurrency: 1, ..sink_to(server.start().await) };
+    let broker = broker(sink).await;
+    for number in 0..10 {
+        offer(&broker, &format!("orders-{number}"), "{}");
+    }
+    for _ in 0..2 {
+        server.answer(500, None, "");
+    }
+    let child = start(&broker, &[]);
+    broker.until_done(10).await;
+    end(child).await;
+    let retries = outcomes(&broker).iter().filter(|(_, outcome)| *outcome != Outcome::Ack).count();
+    assert!(retries <= 2, "{:?}", outcomes(&broker));
+}
+
+#[tokio::test]
 async fn retry_waits_for_retry_after() {
     let server = Server::default();
     server.answer(503, Some("7"), "");
@@ -253,8 +271,22 @@ async fn retry_waits_for_retry_after() {
     broker.until_done(1).await;
     end(child).await;
     let expected = [
-        (0, Outcome::Retry("503 Service Unavailable".to_owned(), Some(7000))),
-        (0, Outcome::Retry("429 Too Many Requests: slowly".to_owned(), None)),
+        (
+            0,
+            Outcome::Unavailable(
+                "503 Service Unavailable".to_owned(),
+                Some(7000),
+                v1::Outage::Certain,
+            ),
+        ),
+        (
+            0,
+            Outcome::Unavailable(
+                "429 Too Many Requests: slowly".to_owned(),
+                None,
+                v1::Outage::Certain,
+            ),
+        ),
         (0, Outcome::Ack),
     ];
     assert_eq!(outcomes(&broker), expected);
@@ -321,7 +353,7 @@ async fn events_stay_in_order_after_failures() {
 }
 
 #[tokio::test]
-async fn unreachable_sink_is_retried() {
+async fn unreachable_sink_is_an_outage() {
     // Bound, but not listening: connections are refused, and no other test gets the port.
     let reserved = tokio::net::TcpSocket::new_v4().unwrap();
     reserved.bind("127.0.0.1:0".parse().unwrap()).unwrap();
@@ -331,7 +363,7 @@ async fn unreachable_sink_is_retried() {
     let child = start(&broker, &[]);
     broker.until_delivered(3).await;
     end(child).await;
-    assert!(matches!(outcomes(&broker)[0], (0, Outcome::Retry(..))));
+    assert!(matches!(outcomes(&broker)[0], (0, Outcome::Unavailable(.., v1::Outage::Certain))));
 }
 
 /// Starts a server that answers one request per connection, and closes the connection when the second one arrives, as

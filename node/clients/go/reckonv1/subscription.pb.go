@@ -590,9 +590,10 @@ type SubscriptionDefinition struct {
 	Strategy BufferStrategy `protobuf:"varint,14,opt,name=strategy,proto3,enum=reckon.v1.BufferStrategy" json:"strategy,omitempty"`
 	// The fill level of the buffer, in percent, from which the subscription's health shows a warning. Absent: 80.
 	BufferWarningPercent uint32 `protobuf:"varint,15,opt,name=buffer_warning_percent,json=bufferWarningPercent,proto3" json:"buffer_warning_percent,omitempty"`
-	// True: after an event is parked, later events with the same key are parked too, until it is replayed or discarded.
-	// False: delivery of the key continues with the next event.
-	HoldKey bool `protobuf:"varint,16,opt,name=hold_key,json=holdKey,proto3" json:"hold_key,omitempty"`
+	// True: after an event is parked, later events with the same key are parked behind it. They follow in order once it is
+	// replayed or discarded. False: delivery of the key continues with the next event. Absent: true for a new
+	// subscription; an existing one keeps its value, also in `Update`.
+	HoldKey *bool `protobuf:"varint,16,opt,name=hold_key,json=holdKey,proto3,oneof" json:"hold_key,omitempty"`
 	// Where the operator, or `reckon sink`, sends the events. Absent: nowhere.
 	Sink *Sink `protobuf:"bytes,17,opt,name=sink,proto3" json:"sink,omitempty"`
 	// A text for people, at most 1,024 bytes. It has no effect.
@@ -740,8 +741,8 @@ func (x *SubscriptionDefinition) GetBufferWarningPercent() uint32 {
 }
 
 func (x *SubscriptionDefinition) GetHoldKey() bool {
-	if x != nil {
-		return x.HoldKey
+	if x != nil && x.HoldKey != nil {
+		return *x.HoldKey
 	}
 	return false
 }
@@ -1019,7 +1020,7 @@ const file_reckon_v1_subscription_proto_rawDesc = "" +
 	"\x10PayloadCondition\x12\x14\n" +
 	"\x05field\x18\x01 \x01(\tR\x05field\x126\n" +
 	"\boperator\x18\x02 \x01(\x0e2\x1a.reckon.v1.PayloadOperatorR\boperator\x12\x14\n" +
-	"\x05value\x18\x03 \x01(\tR\x05value\"\x8e\x06\n" +
+	"\x05value\x18\x03 \x01(\tR\x05value\"\xa0\x06\n" +
 	"\x16SubscriptionDefinition\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x12\n" +
 	"\x04type\x18\x02 \x01(\tR\x04type\x12/\n" +
@@ -1039,12 +1040,13 @@ const file_reckon_v1_subscription_proto_rawDesc = "" +
 	"\vbuffer_size\x18\r \x01(\rR\n" +
 	"bufferSize\x125\n" +
 	"\bstrategy\x18\x0e \x01(\x0e2\x19.reckon.v1.BufferStrategyR\bstrategy\x124\n" +
-	"\x16buffer_warning_percent\x18\x0f \x01(\rR\x14bufferWarningPercent\x12\x19\n" +
-	"\bhold_key\x18\x10 \x01(\bR\aholdKey\x12#\n" +
+	"\x16buffer_warning_percent\x18\x0f \x01(\rR\x14bufferWarningPercent\x12\x1e\n" +
+	"\bhold_key\x18\x10 \x01(\bH\x01R\aholdKey\x88\x01\x01\x12#\n" +
 	"\x04sink\x18\x11 \x01(\v2\x0f.reckon.v1.SinkR\x04sink\x12 \n" +
 	"\vdescription\x18\x12 \x01(\tR\vdescription\x12\x1c\n" +
 	"\tkurrentdb\x18\x13 \x01(\tR\tkurrentdbB\x0e\n" +
-	"\f_max_retries\"\x9c\x01\n" +
+	"\f_max_retriesB\v\n" +
+	"\t_hold_key\"\x9c\x01\n" +
 	"\tStartFrom\x12\x1e\n" +
 	"\tbeginning\x18\x01 \x01(\bH\x00R\tbeginning\x12\x12\n" +
 	"\x03end\x18\x02 \x01(\bH\x00R\x03end\x12\x1c\n" +

@@ -20,6 +20,60 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+// Whether the service behind a consumer is unavailable. Such a failure waits at least for the subscription's backoff.
+type Outage int32
+
+const (
+	// The event has caused the failure, which uses up a retry.
+	Outage_OUTAGE_UNSPECIFIED Outage = 0
+	// The service is unreachable, or says that it is unavailable. The failure uses up no retry.
+	Outage_OUTAGE_CERTAIN Outage = 1
+	// The service or the event can be the cause, as of a timeout. The failure uses up a retry only if an event that was
+	// delivered after the previous failure is acknowledged.
+	Outage_OUTAGE_POSSIBLE Outage = 2
+)
+
+// Enum value maps for Outage.
+var (
+	Outage_name = map[int32]string{
+		0: "OUTAGE_UNSPECIFIED",
+		1: "OUTAGE_CERTAIN",
+		2: "OUTAGE_POSSIBLE",
+	}
+	Outage_value = map[string]int32{
+		"OUTAGE_UNSPECIFIED": 0,
+		"OUTAGE_CERTAIN":     1,
+		"OUTAGE_POSSIBLE":    2,
+	}
+)
+
+func (x Outage) Enum() *Outage {
+	p := new(Outage)
+	*p = x
+	return p
+}
+
+func (x Outage) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Outage) Descriptor() protoreflect.EnumDescriptor {
+	return file_reckon_v1_subscriptions_proto_enumTypes[0].Descriptor()
+}
+
+func (Outage) Type() protoreflect.EnumType {
+	return &file_reckon_v1_subscriptions_proto_enumTypes[0]
+}
+
+func (x Outage) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Outage.Descriptor instead.
+func (Outage) EnumDescriptor() ([]byte, []int) {
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{0}
+}
+
 type SubscriptionMode int32
 
 const (
@@ -59,11 +113,11 @@ func (x SubscriptionMode) String() string {
 }
 
 func (SubscriptionMode) Descriptor() protoreflect.EnumDescriptor {
-	return file_reckon_v1_subscriptions_proto_enumTypes[0].Descriptor()
+	return file_reckon_v1_subscriptions_proto_enumTypes[1].Descriptor()
 }
 
 func (SubscriptionMode) Type() protoreflect.EnumType {
-	return &file_reckon_v1_subscriptions_proto_enumTypes[0]
+	return &file_reckon_v1_subscriptions_proto_enumTypes[1]
 }
 
 func (x SubscriptionMode) Number() protoreflect.EnumNumber {
@@ -72,7 +126,7 @@ func (x SubscriptionMode) Number() protoreflect.EnumNumber {
 
 // Deprecated: Use SubscriptionMode.Descriptor instead.
 func (SubscriptionMode) EnumDescriptor() ([]byte, []int) {
-	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{0}
+	return file_reckon_v1_subscriptions_proto_rawDescGZIP(), []int{1}
 }
 
 // A subscription and its state.
@@ -1818,7 +1872,9 @@ type Retry struct {
 	Id     uint64                 `protobuf:"varint,1,opt,name=id,proto3" json:"id,omitempty"`
 	Reason string                 `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	// The minimum delay before the redelivery, in milliseconds. Absent: the subscription's backoff.
-	AfterMs       *uint64 `protobuf:"varint,3,opt,name=after_ms,json=afterMs,proto3,oneof" json:"after_ms,omitempty"`
+	AfterMs *uint64 `protobuf:"varint,3,opt,name=after_ms,json=afterMs,proto3,oneof" json:"after_ms,omitempty"`
+	// Set if the service to which the consumer passes the event has failed.
+	Outage        Outage `protobuf:"varint,4,opt,name=outage,proto3,enum=reckon.v1.Outage" json:"outage,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1872,6 +1928,13 @@ func (x *Retry) GetAfterMs() uint64 {
 		return *x.AfterMs
 	}
 	return 0
+}
+
+func (x *Retry) GetOutage() Outage {
+	if x != nil {
+		return x.Outage
+	}
+	return Outage_OUTAGE_UNSPECIFIED
 }
 
 type Park struct {
@@ -2221,7 +2284,7 @@ type Delivery struct {
 	// How many times the event has been delivered, including this delivery. A delivery does not count if it became invalid
 	// while it waited behind an earlier event of its key, or after `Settle.rest_is_unhandled`.
 	Attempt uint32 `protobuf:"varint,3,opt,name=attempt,proto3" json:"attempt,omitempty"`
-	// True: the event was parked and is delivered again because of `ReplayParked`.
+	// True: the event was parked, and is delivered because of `ReplayParked` or because its key is no longer held.
 	Replayed bool `protobuf:"varint,4,opt,name=replayed,proto3" json:"replayed,omitempty"`
 	// The event's key. Events with the same key are delivered in order. Empty: the key is the stream id.
 	Key string `protobuf:"bytes,5,opt,name=key,proto3" json:"key,omitempty"`
@@ -2926,7 +2989,7 @@ func (x *ReplayParkedRequest) GetPositions() []uint64 {
 
 type ReplayParkedResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// The number of events that will be delivered again.
+	// The number of the requested events that will be delivered again.
 	Replayed uint64 `protobuf:"varint,1,opt,name=replayed,proto3" json:"replayed,omitempty"`
 	// The number of further events that are no longer parked, because they were removed from their streams.
 	Removed       uint64 `protobuf:"varint,2,opt,name=removed,proto3" json:"removed,omitempty"`
@@ -3765,11 +3828,12 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x04park\x18\x04 \x03(\v2\x0f.reckon.v1.ParkR\x04park\x12\x12\n" +
 	"\x04skip\x18\x05 \x03(\x04R\x04skip\x12*\n" +
 	"\x11rest_is_unhandled\x18\x06 \x01(\bR\x0frestIsUnhandled\x12\x16\n" +
-	"\x06extend\x18\a \x03(\x04R\x06extend\"\\\n" +
+	"\x06extend\x18\a \x03(\x04R\x06extend\"\x87\x01\n" +
 	"\x05Retry\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12\x1e\n" +
-	"\bafter_ms\x18\x03 \x01(\x04H\x00R\aafterMs\x88\x01\x01B\v\n" +
+	"\bafter_ms\x18\x03 \x01(\x04H\x00R\aafterMs\x88\x01\x01\x12)\n" +
+	"\x06outage\x18\x04 \x01(\x0e2\x11.reckon.v1.OutageR\x06outageB\v\n" +
 	"\t_after_ms\".\n" +
 	"\x04Park\x12\x0e\n" +
 	"\x02id\x18\x01 \x01(\x04R\x02id\x12\x16\n" +
@@ -3911,7 +3975,11 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\n" +
 	"event_type\x18\x04 \x01(\tR\teventType\x12\x1a\n" +
 	"\battempts\x18\x05 \x01(\rR\battempts\x12\x16\n" +
-	"\x06reason\x18\x06 \x01(\tR\x06reason*\x90\x01\n" +
+	"\x06reason\x18\x06 \x01(\tR\x06reason*I\n" +
+	"\x06Outage\x12\x16\n" +
+	"\x12OUTAGE_UNSPECIFIED\x10\x00\x12\x12\n" +
+	"\x0eOUTAGE_CERTAIN\x10\x01\x12\x13\n" +
+	"\x0fOUTAGE_POSSIBLE\x10\x02*\x90\x01\n" +
 	"\x10SubscriptionMode\x12!\n" +
 	"\x1dSUBSCRIPTION_MODE_UNSPECIFIED\x10\x00\x12\x1a\n" +
 	"\x16SUBSCRIPTION_MODE_IDLE\x10\x01\x12!\n" +
@@ -3947,157 +4015,159 @@ func file_reckon_v1_subscriptions_proto_rawDescGZIP() []byte {
 	return file_reckon_v1_subscriptions_proto_rawDescData
 }
 
-var file_reckon_v1_subscriptions_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
+var file_reckon_v1_subscriptions_proto_enumTypes = make([]protoimpl.EnumInfo, 2)
 var file_reckon_v1_subscriptions_proto_msgTypes = make([]protoimpl.MessageInfo, 48)
 var file_reckon_v1_subscriptions_proto_goTypes = []any{
-	(SubscriptionMode)(0),              // 0: reckon.v1.SubscriptionMode
-	(*Subscription)(nil),               // 1: reckon.v1.Subscription
-	(*ConsumerStatus)(nil),             // 2: reckon.v1.ConsumerStatus
-	(*SubscriptionCheckpoint)(nil),     // 3: reckon.v1.SubscriptionCheckpoint
-	(*SubscriptionRef)(nil),            // 4: reckon.v1.SubscriptionRef
-	(*CreateSubscriptionRequest)(nil),  // 5: reckon.v1.CreateSubscriptionRequest
-	(*CreateSubscriptionResponse)(nil), // 6: reckon.v1.CreateSubscriptionResponse
-	(*UpdateSubscriptionRequest)(nil),  // 7: reckon.v1.UpdateSubscriptionRequest
-	(*UpdateSubscriptionResponse)(nil), // 8: reckon.v1.UpdateSubscriptionResponse
-	(*GetSubscriptionRequest)(nil),     // 9: reckon.v1.GetSubscriptionRequest
-	(*GetSubscriptionResponse)(nil),    // 10: reckon.v1.GetSubscriptionResponse
-	(*ListSubscriptionsRequest)(nil),   // 11: reckon.v1.ListSubscriptionsRequest
-	(*ListSubscriptionsResponse)(nil),  // 12: reckon.v1.ListSubscriptionsResponse
-	(*DeleteSubscriptionRequest)(nil),  // 13: reckon.v1.DeleteSubscriptionRequest
-	(*DeleteSubscriptionResponse)(nil), // 14: reckon.v1.DeleteSubscriptionResponse
-	(*ExistsSubscriptionRequest)(nil),  // 15: reckon.v1.ExistsSubscriptionRequest
-	(*ExistsSubscriptionResponse)(nil), // 16: reckon.v1.ExistsSubscriptionResponse
-	(*ResetSubscriptionRequest)(nil),   // 17: reckon.v1.ResetSubscriptionRequest
-	(*ResetSubscriptionResponse)(nil),  // 18: reckon.v1.ResetSubscriptionResponse
-	(*AckRequest)(nil),                 // 19: reckon.v1.AckRequest
-	(*StreamVersion)(nil),              // 20: reckon.v1.StreamVersion
-	(*AckResponse)(nil),                // 21: reckon.v1.AckResponse
-	(*ConsumeRequest)(nil),             // 22: reckon.v1.ConsumeRequest
-	(*OpenConsumer)(nil),               // 23: reckon.v1.OpenConsumer
-	(*Demand)(nil),                     // 24: reckon.v1.Demand
-	(*Settle)(nil),                     // 25: reckon.v1.Settle
-	(*Retry)(nil),                      // 26: reckon.v1.Retry
-	(*Park)(nil),                       // 27: reckon.v1.Park
-	(*ConsumeResponse)(nil),            // 28: reckon.v1.ConsumeResponse
-	(*ConsumerOpened)(nil),             // 29: reckon.v1.ConsumerOpened
-	(*ConsumerRole)(nil),               // 30: reckon.v1.ConsumerRole
-	(*Deliveries)(nil),                 // 31: reckon.v1.Deliveries
-	(*Delivery)(nil),                   // 32: reckon.v1.Delivery
-	(*FollowRequest)(nil),              // 33: reckon.v1.FollowRequest
-	(*FollowResponse)(nil),             // 34: reckon.v1.FollowResponse
-	(*FollowHeader)(nil),               // 35: reckon.v1.FollowHeader
-	(*LeftOut)(nil),                    // 36: reckon.v1.LeftOut
-	(*ListParkedRequest)(nil),          // 37: reckon.v1.ListParkedRequest
-	(*ListParkedResponse)(nil),         // 38: reckon.v1.ListParkedResponse
-	(*ParkedEvent)(nil),                // 39: reckon.v1.ParkedEvent
-	(*ReplayParkedRequest)(nil),        // 40: reckon.v1.ReplayParkedRequest
-	(*ReplayParkedResponse)(nil),       // 41: reckon.v1.ReplayParkedResponse
-	(*DiscardParkedRequest)(nil),       // 42: reckon.v1.DiscardParkedRequest
-	(*DiscardParkedResponse)(nil),      // 43: reckon.v1.DiscardParkedResponse
-	(*SubscriptionHealthRequest)(nil),  // 44: reckon.v1.SubscriptionHealthRequest
-	(*SubscriptionHealthResponse)(nil), // 45: reckon.v1.SubscriptionHealthResponse
-	(*SubscriptionHealth)(nil),         // 46: reckon.v1.SubscriptionHealth
-	(*ReaderProblem)(nil),              // 47: reckon.v1.ReaderProblem
-	(*FailingEvent)(nil),               // 48: reckon.v1.FailingEvent
-	(*SubscriptionDefinition)(nil),     // 49: reckon.v1.SubscriptionDefinition
-	(*StartFrom)(nil),                  // 50: reckon.v1.StartFrom
-	(*CaughtUp)(nil),                   // 51: reckon.v1.CaughtUp
-	(*Event)(nil),                      // 52: reckon.v1.Event
-	(*Selector)(nil),                   // 53: reckon.v1.Selector
-	(*Filter)(nil),                     // 54: reckon.v1.Filter
-	(*ReadFrom)(nil),                   // 55: reckon.v1.ReadFrom
-	(*Consistency)(nil),                // 56: reckon.v1.Consistency
-	(*EventBatch)(nil),                 // 57: reckon.v1.EventBatch
-	(*RemovedEvents)(nil),              // 58: reckon.v1.RemovedEvents
-	(*FilterFailures)(nil),             // 59: reckon.v1.FilterFailures
+	(Outage)(0),                        // 0: reckon.v1.Outage
+	(SubscriptionMode)(0),              // 1: reckon.v1.SubscriptionMode
+	(*Subscription)(nil),               // 2: reckon.v1.Subscription
+	(*ConsumerStatus)(nil),             // 3: reckon.v1.ConsumerStatus
+	(*SubscriptionCheckpoint)(nil),     // 4: reckon.v1.SubscriptionCheckpoint
+	(*SubscriptionRef)(nil),            // 5: reckon.v1.SubscriptionRef
+	(*CreateSubscriptionRequest)(nil),  // 6: reckon.v1.CreateSubscriptionRequest
+	(*CreateSubscriptionResponse)(nil), // 7: reckon.v1.CreateSubscriptionResponse
+	(*UpdateSubscriptionRequest)(nil),  // 8: reckon.v1.UpdateSubscriptionRequest
+	(*UpdateSubscriptionResponse)(nil), // 9: reckon.v1.UpdateSubscriptionResponse
+	(*GetSubscriptionRequest)(nil),     // 10: reckon.v1.GetSubscriptionRequest
+	(*GetSubscriptionResponse)(nil),    // 11: reckon.v1.GetSubscriptionResponse
+	(*ListSubscriptionsRequest)(nil),   // 12: reckon.v1.ListSubscriptionsRequest
+	(*ListSubscriptionsResponse)(nil),  // 13: reckon.v1.ListSubscriptionsResponse
+	(*DeleteSubscriptionRequest)(nil),  // 14: reckon.v1.DeleteSubscriptionRequest
+	(*DeleteSubscriptionResponse)(nil), // 15: reckon.v1.DeleteSubscriptionResponse
+	(*ExistsSubscriptionRequest)(nil),  // 16: reckon.v1.ExistsSubscriptionRequest
+	(*ExistsSubscriptionResponse)(nil), // 17: reckon.v1.ExistsSubscriptionResponse
+	(*ResetSubscriptionRequest)(nil),   // 18: reckon.v1.ResetSubscriptionRequest
+	(*ResetSubscriptionResponse)(nil),  // 19: reckon.v1.ResetSubscriptionResponse
+	(*AckRequest)(nil),                 // 20: reckon.v1.AckRequest
+	(*StreamVersion)(nil),              // 21: reckon.v1.StreamVersion
+	(*AckResponse)(nil),                // 22: reckon.v1.AckResponse
+	(*ConsumeRequest)(nil),             // 23: reckon.v1.ConsumeRequest
+	(*OpenConsumer)(nil),               // 24: reckon.v1.OpenConsumer
+	(*Demand)(nil),                     // 25: reckon.v1.Demand
+	(*Settle)(nil),                     // 26: reckon.v1.Settle
+	(*Retry)(nil),                      // 27: reckon.v1.Retry
+	(*Park)(nil),                       // 28: reckon.v1.Park
+	(*ConsumeResponse)(nil),            // 29: reckon.v1.ConsumeResponse
+	(*ConsumerOpened)(nil),             // 30: reckon.v1.ConsumerOpened
+	(*ConsumerRole)(nil),               // 31: reckon.v1.ConsumerRole
+	(*Deliveries)(nil),                 // 32: reckon.v1.Deliveries
+	(*Delivery)(nil),                   // 33: reckon.v1.Delivery
+	(*FollowRequest)(nil),              // 34: reckon.v1.FollowRequest
+	(*FollowResponse)(nil),             // 35: reckon.v1.FollowResponse
+	(*FollowHeader)(nil),               // 36: reckon.v1.FollowHeader
+	(*LeftOut)(nil),                    // 37: reckon.v1.LeftOut
+	(*ListParkedRequest)(nil),          // 38: reckon.v1.ListParkedRequest
+	(*ListParkedResponse)(nil),         // 39: reckon.v1.ListParkedResponse
+	(*ParkedEvent)(nil),                // 40: reckon.v1.ParkedEvent
+	(*ReplayParkedRequest)(nil),        // 41: reckon.v1.ReplayParkedRequest
+	(*ReplayParkedResponse)(nil),       // 42: reckon.v1.ReplayParkedResponse
+	(*DiscardParkedRequest)(nil),       // 43: reckon.v1.DiscardParkedRequest
+	(*DiscardParkedResponse)(nil),      // 44: reckon.v1.DiscardParkedResponse
+	(*SubscriptionHealthRequest)(nil),  // 45: reckon.v1.SubscriptionHealthRequest
+	(*SubscriptionHealthResponse)(nil), // 46: reckon.v1.SubscriptionHealthResponse
+	(*SubscriptionHealth)(nil),         // 47: reckon.v1.SubscriptionHealth
+	(*ReaderProblem)(nil),              // 48: reckon.v1.ReaderProblem
+	(*FailingEvent)(nil),               // 49: reckon.v1.FailingEvent
+	(*SubscriptionDefinition)(nil),     // 50: reckon.v1.SubscriptionDefinition
+	(*StartFrom)(nil),                  // 51: reckon.v1.StartFrom
+	(*CaughtUp)(nil),                   // 52: reckon.v1.CaughtUp
+	(*Event)(nil),                      // 53: reckon.v1.Event
+	(*Selector)(nil),                   // 54: reckon.v1.Selector
+	(*Filter)(nil),                     // 55: reckon.v1.Filter
+	(*ReadFrom)(nil),                   // 56: reckon.v1.ReadFrom
+	(*Consistency)(nil),                // 57: reckon.v1.Consistency
+	(*EventBatch)(nil),                 // 58: reckon.v1.EventBatch
+	(*RemovedEvents)(nil),              // 59: reckon.v1.RemovedEvents
+	(*FilterFailures)(nil),             // 60: reckon.v1.FilterFailures
 }
 var file_reckon_v1_subscriptions_proto_depIdxs = []int32{
-	49, // 0: reckon.v1.Subscription.definition:type_name -> reckon.v1.SubscriptionDefinition
-	3,  // 1: reckon.v1.Subscription.checkpoint:type_name -> reckon.v1.SubscriptionCheckpoint
-	2,  // 2: reckon.v1.Subscription.consumer_statuses:type_name -> reckon.v1.ConsumerStatus
-	49, // 3: reckon.v1.CreateSubscriptionRequest.definition:type_name -> reckon.v1.SubscriptionDefinition
-	1,  // 4: reckon.v1.CreateSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
-	36, // 5: reckon.v1.CreateSubscriptionResponse.left_out:type_name -> reckon.v1.LeftOut
-	49, // 6: reckon.v1.UpdateSubscriptionRequest.definition:type_name -> reckon.v1.SubscriptionDefinition
-	1,  // 7: reckon.v1.UpdateSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
-	4,  // 8: reckon.v1.GetSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	1,  // 9: reckon.v1.GetSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
-	1,  // 10: reckon.v1.ListSubscriptionsResponse.subscriptions:type_name -> reckon.v1.Subscription
-	4,  // 11: reckon.v1.DeleteSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	4,  // 12: reckon.v1.ExistsSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	4,  // 13: reckon.v1.ResetSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	50, // 14: reckon.v1.ResetSubscriptionRequest.to:type_name -> reckon.v1.StartFrom
-	1,  // 15: reckon.v1.ResetSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
-	36, // 16: reckon.v1.ResetSubscriptionResponse.left_out:type_name -> reckon.v1.LeftOut
-	4,  // 17: reckon.v1.AckRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	20, // 18: reckon.v1.AckRequest.stream_version:type_name -> reckon.v1.StreamVersion
-	3,  // 19: reckon.v1.AckResponse.checkpoint:type_name -> reckon.v1.SubscriptionCheckpoint
-	23, // 20: reckon.v1.ConsumeRequest.open:type_name -> reckon.v1.OpenConsumer
-	24, // 21: reckon.v1.ConsumeRequest.demand:type_name -> reckon.v1.Demand
-	25, // 22: reckon.v1.ConsumeRequest.settle:type_name -> reckon.v1.Settle
-	4,  // 23: reckon.v1.OpenConsumer.subscription:type_name -> reckon.v1.SubscriptionRef
-	26, // 24: reckon.v1.Settle.retry:type_name -> reckon.v1.Retry
-	27, // 25: reckon.v1.Settle.park:type_name -> reckon.v1.Park
-	29, // 26: reckon.v1.ConsumeResponse.opened:type_name -> reckon.v1.ConsumerOpened
-	31, // 27: reckon.v1.ConsumeResponse.deliveries:type_name -> reckon.v1.Deliveries
-	51, // 28: reckon.v1.ConsumeResponse.caught_up:type_name -> reckon.v1.CaughtUp
-	30, // 29: reckon.v1.ConsumeResponse.role:type_name -> reckon.v1.ConsumerRole
-	49, // 30: reckon.v1.ConsumeResponse.definition:type_name -> reckon.v1.SubscriptionDefinition
-	1,  // 31: reckon.v1.ConsumerOpened.subscription:type_name -> reckon.v1.Subscription
-	32, // 32: reckon.v1.Deliveries.deliveries:type_name -> reckon.v1.Delivery
-	52, // 33: reckon.v1.Delivery.event:type_name -> reckon.v1.Event
-	53, // 34: reckon.v1.FollowRequest.selector:type_name -> reckon.v1.Selector
-	54, // 35: reckon.v1.FollowRequest.filter:type_name -> reckon.v1.Filter
-	55, // 36: reckon.v1.FollowRequest.start_from:type_name -> reckon.v1.ReadFrom
-	56, // 37: reckon.v1.FollowRequest.consistency:type_name -> reckon.v1.Consistency
-	35, // 38: reckon.v1.FollowResponse.header:type_name -> reckon.v1.FollowHeader
-	57, // 39: reckon.v1.FollowResponse.events:type_name -> reckon.v1.EventBatch
-	51, // 40: reckon.v1.FollowResponse.caught_up:type_name -> reckon.v1.CaughtUp
-	36, // 41: reckon.v1.FollowHeader.left_out:type_name -> reckon.v1.LeftOut
-	58, // 42: reckon.v1.LeftOut.removed:type_name -> reckon.v1.RemovedEvents
-	4,  // 43: reckon.v1.ListParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	39, // 44: reckon.v1.ListParkedResponse.events:type_name -> reckon.v1.ParkedEvent
-	4,  // 45: reckon.v1.ReplayParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	4,  // 46: reckon.v1.DiscardParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	4,  // 47: reckon.v1.SubscriptionHealthRequest.subscription:type_name -> reckon.v1.SubscriptionRef
-	46, // 48: reckon.v1.SubscriptionHealthResponse.subscriptions:type_name -> reckon.v1.SubscriptionHealth
-	0,  // 49: reckon.v1.SubscriptionHealth.mode:type_name -> reckon.v1.SubscriptionMode
-	59, // 50: reckon.v1.SubscriptionHealth.filter_failures:type_name -> reckon.v1.FilterFailures
-	48, // 51: reckon.v1.SubscriptionHealth.failing:type_name -> reckon.v1.FailingEvent
-	47, // 52: reckon.v1.SubscriptionHealth.reader_problem:type_name -> reckon.v1.ReaderProblem
-	5,  // 53: reckon.v1.Subscriptions.Create:input_type -> reckon.v1.CreateSubscriptionRequest
-	7,  // 54: reckon.v1.Subscriptions.Update:input_type -> reckon.v1.UpdateSubscriptionRequest
-	9,  // 55: reckon.v1.Subscriptions.Get:input_type -> reckon.v1.GetSubscriptionRequest
-	11, // 56: reckon.v1.Subscriptions.List:input_type -> reckon.v1.ListSubscriptionsRequest
-	13, // 57: reckon.v1.Subscriptions.Delete:input_type -> reckon.v1.DeleteSubscriptionRequest
-	15, // 58: reckon.v1.Subscriptions.Exists:input_type -> reckon.v1.ExistsSubscriptionRequest
-	17, // 59: reckon.v1.Subscriptions.Reset:input_type -> reckon.v1.ResetSubscriptionRequest
-	19, // 60: reckon.v1.Subscriptions.Ack:input_type -> reckon.v1.AckRequest
-	22, // 61: reckon.v1.Subscriptions.Consume:input_type -> reckon.v1.ConsumeRequest
-	33, // 62: reckon.v1.Subscriptions.Follow:input_type -> reckon.v1.FollowRequest
-	37, // 63: reckon.v1.Subscriptions.ListParked:input_type -> reckon.v1.ListParkedRequest
-	40, // 64: reckon.v1.Subscriptions.ReplayParked:input_type -> reckon.v1.ReplayParkedRequest
-	42, // 65: reckon.v1.Subscriptions.DiscardParked:input_type -> reckon.v1.DiscardParkedRequest
-	44, // 66: reckon.v1.Subscriptions.Health:input_type -> reckon.v1.SubscriptionHealthRequest
-	6,  // 67: reckon.v1.Subscriptions.Create:output_type -> reckon.v1.CreateSubscriptionResponse
-	8,  // 68: reckon.v1.Subscriptions.Update:output_type -> reckon.v1.UpdateSubscriptionResponse
-	10, // 69: reckon.v1.Subscriptions.Get:output_type -> reckon.v1.GetSubscriptionResponse
-	12, // 70: reckon.v1.Subscriptions.List:output_type -> reckon.v1.ListSubscriptionsResponse
-	14, // 71: reckon.v1.Subscriptions.Delete:output_type -> reckon.v1.DeleteSubscriptionResponse
-	16, // 72: reckon.v1.Subscriptions.Exists:output_type -> reckon.v1.ExistsSubscriptionResponse
-	18, // 73: reckon.v1.Subscriptions.Reset:output_type -> reckon.v1.ResetSubscriptionResponse
-	21, // 74: reckon.v1.Subscriptions.Ack:output_type -> reckon.v1.AckResponse
-	28, // 75: reckon.v1.Subscriptions.Consume:output_type -> reckon.v1.ConsumeResponse
-	34, // 76: reckon.v1.Subscriptions.Follow:output_type -> reckon.v1.FollowResponse
-	38, // 77: reckon.v1.Subscriptions.ListParked:output_type -> reckon.v1.ListParkedResponse
-	41, // 78: reckon.v1.Subscriptions.ReplayParked:output_type -> reckon.v1.ReplayParkedResponse
-	43, // 79: reckon.v1.Subscriptions.DiscardParked:output_type -> reckon.v1.DiscardParkedResponse
-	45, // 80: reckon.v1.Subscriptions.Health:output_type -> reckon.v1.SubscriptionHealthResponse
-	67, // [67:81] is the sub-list for method output_type
-	53, // [53:67] is the sub-list for method input_type
-	53, // [53:53] is the sub-list for extension type_name
-	53, // [53:53] is the sub-list for extension extendee
-	0,  // [0:53] is the sub-list for field type_name
+	50, // 0: reckon.v1.Subscription.definition:type_name -> reckon.v1.SubscriptionDefinition
+	4,  // 1: reckon.v1.Subscription.checkpoint:type_name -> reckon.v1.SubscriptionCheckpoint
+	3,  // 2: reckon.v1.Subscription.consumer_statuses:type_name -> reckon.v1.ConsumerStatus
+	50, // 3: reckon.v1.CreateSubscriptionRequest.definition:type_name -> reckon.v1.SubscriptionDefinition
+	2,  // 4: reckon.v1.CreateSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
+	37, // 5: reckon.v1.CreateSubscriptionResponse.left_out:type_name -> reckon.v1.LeftOut
+	50, // 6: reckon.v1.UpdateSubscriptionRequest.definition:type_name -> reckon.v1.SubscriptionDefinition
+	2,  // 7: reckon.v1.UpdateSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
+	5,  // 8: reckon.v1.GetSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	2,  // 9: reckon.v1.GetSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
+	2,  // 10: reckon.v1.ListSubscriptionsResponse.subscriptions:type_name -> reckon.v1.Subscription
+	5,  // 11: reckon.v1.DeleteSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	5,  // 12: reckon.v1.ExistsSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	5,  // 13: reckon.v1.ResetSubscriptionRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	51, // 14: reckon.v1.ResetSubscriptionRequest.to:type_name -> reckon.v1.StartFrom
+	2,  // 15: reckon.v1.ResetSubscriptionResponse.subscription:type_name -> reckon.v1.Subscription
+	37, // 16: reckon.v1.ResetSubscriptionResponse.left_out:type_name -> reckon.v1.LeftOut
+	5,  // 17: reckon.v1.AckRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	21, // 18: reckon.v1.AckRequest.stream_version:type_name -> reckon.v1.StreamVersion
+	4,  // 19: reckon.v1.AckResponse.checkpoint:type_name -> reckon.v1.SubscriptionCheckpoint
+	24, // 20: reckon.v1.ConsumeRequest.open:type_name -> reckon.v1.OpenConsumer
+	25, // 21: reckon.v1.ConsumeRequest.demand:type_name -> reckon.v1.Demand
+	26, // 22: reckon.v1.ConsumeRequest.settle:type_name -> reckon.v1.Settle
+	5,  // 23: reckon.v1.OpenConsumer.subscription:type_name -> reckon.v1.SubscriptionRef
+	27, // 24: reckon.v1.Settle.retry:type_name -> reckon.v1.Retry
+	28, // 25: reckon.v1.Settle.park:type_name -> reckon.v1.Park
+	0,  // 26: reckon.v1.Retry.outage:type_name -> reckon.v1.Outage
+	30, // 27: reckon.v1.ConsumeResponse.opened:type_name -> reckon.v1.ConsumerOpened
+	32, // 28: reckon.v1.ConsumeResponse.deliveries:type_name -> reckon.v1.Deliveries
+	52, // 29: reckon.v1.ConsumeResponse.caught_up:type_name -> reckon.v1.CaughtUp
+	31, // 30: reckon.v1.ConsumeResponse.role:type_name -> reckon.v1.ConsumerRole
+	50, // 31: reckon.v1.ConsumeResponse.definition:type_name -> reckon.v1.SubscriptionDefinition
+	2,  // 32: reckon.v1.ConsumerOpened.subscription:type_name -> reckon.v1.Subscription
+	33, // 33: reckon.v1.Deliveries.deliveries:type_name -> reckon.v1.Delivery
+	53, // 34: reckon.v1.Delivery.event:type_name -> reckon.v1.Event
+	54, // 35: reckon.v1.FollowRequest.selector:type_name -> reckon.v1.Selector
+	55, // 36: reckon.v1.FollowRequest.filter:type_name -> reckon.v1.Filter
+	56, // 37: reckon.v1.FollowRequest.start_from:type_name -> reckon.v1.ReadFrom
+	57, // 38: reckon.v1.FollowRequest.consistency:type_name -> reckon.v1.Consistency
+	36, // 39: reckon.v1.FollowResponse.header:type_name -> reckon.v1.FollowHeader
+	58, // 40: reckon.v1.FollowResponse.events:type_name -> reckon.v1.EventBatch
+	52, // 41: reckon.v1.FollowResponse.caught_up:type_name -> reckon.v1.CaughtUp
+	37, // 42: reckon.v1.FollowHeader.left_out:type_name -> reckon.v1.LeftOut
+	59, // 43: reckon.v1.LeftOut.removed:type_name -> reckon.v1.RemovedEvents
+	5,  // 44: reckon.v1.ListParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	40, // 45: reckon.v1.ListParkedResponse.events:type_name -> reckon.v1.ParkedEvent
+	5,  // 46: reckon.v1.ReplayParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	5,  // 47: reckon.v1.DiscardParkedRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	5,  // 48: reckon.v1.SubscriptionHealthRequest.subscription:type_name -> reckon.v1.SubscriptionRef
+	47, // 49: reckon.v1.SubscriptionHealthResponse.subscriptions:type_name -> reckon.v1.SubscriptionHealth
+	1,  // 50: reckon.v1.SubscriptionHealth.mode:type_name -> reckon.v1.SubscriptionMode
+	60, // 51: reckon.v1.SubscriptionHealth.filter_failures:type_name -> reckon.v1.FilterFailures
+	49, // 52: reckon.v1.SubscriptionHealth.failing:type_name -> reckon.v1.FailingEvent
+	48, // 53: reckon.v1.SubscriptionHealth.reader_problem:type_name -> reckon.v1.ReaderProblem
+	6,  // 54: reckon.v1.Subscriptions.Create:input_type -> reckon.v1.CreateSubscriptionRequest
+	8,  // 55: reckon.v1.Subscriptions.Update:input_type -> reckon.v1.UpdateSubscriptionRequest
+	10, // 56: reckon.v1.Subscriptions.Get:input_type -> reckon.v1.GetSubscriptionRequest
+	12, // 57: reckon.v1.Subscriptions.List:input_type -> reckon.v1.ListSubscriptionsRequest
+	14, // 58: reckon.v1.Subscriptions.Delete:input_type -> reckon.v1.DeleteSubscriptionRequest
+	16, // 59: reckon.v1.Subscriptions.Exists:input_type -> reckon.v1.ExistsSubscriptionRequest
+	18, // 60: reckon.v1.Subscriptions.Reset:input_type -> reckon.v1.ResetSubscriptionRequest
+	20, // 61: reckon.v1.Subscriptions.Ack:input_type -> reckon.v1.AckRequest
+	23, // 62: reckon.v1.Subscriptions.Consume:input_type -> reckon.v1.ConsumeRequest
+	34, // 63: reckon.v1.Subscriptions.Follow:input_type -> reckon.v1.FollowRequest
+	38, // 64: reckon.v1.Subscriptions.ListParked:input_type -> reckon.v1.ListParkedRequest
+	41, // 65: reckon.v1.Subscriptions.ReplayParked:input_type -> reckon.v1.ReplayParkedRequest
+	43, // 66: reckon.v1.Subscriptions.DiscardParked:input_type -> reckon.v1.DiscardParkedRequest
+	45, // 67: reckon.v1.Subscriptions.Health:input_type -> reckon.v1.SubscriptionHealthRequest
+	7,  // 68: reckon.v1.Subscriptions.Create:output_type -> reckon.v1.CreateSubscriptionResponse
+	9,  // 69: reckon.v1.Subscriptions.Update:output_type -> reckon.v1.UpdateSubscriptionResponse
+	11, // 70: reckon.v1.Subscriptions.Get:output_type -> reckon.v1.GetSubscriptionResponse
+	13, // 71: reckon.v1.Subscriptions.List:output_type -> reckon.v1.ListSubscriptionsResponse
+	15, // 72: reckon.v1.Subscriptions.Delete:output_type -> reckon.v1.DeleteSubscriptionResponse
+	17, // 73: reckon.v1.Subscriptions.Exists:output_type -> reckon.v1.ExistsSubscriptionResponse
+	19, // 74: reckon.v1.Subscriptions.Reset:output_type -> reckon.v1.ResetSubscriptionResponse
+	22, // 75: reckon.v1.Subscriptions.Ack:output_type -> reckon.v1.AckResponse
+	29, // 76: reckon.v1.Subscriptions.Consume:output_type -> reckon.v1.ConsumeResponse
+	35, // 77: reckon.v1.Subscriptions.Follow:output_type -> reckon.v1.FollowResponse
+	39, // 78: reckon.v1.Subscriptions.ListParked:output_type -> reckon.v1.ListParkedResponse
+	42, // 79: reckon.v1.Subscriptions.ReplayParked:output_type -> reckon.v1.ReplayParkedResponse
+	44, // 80: reckon.v1.Subscriptions.DiscardParked:output_type -> reckon.v1.DiscardParkedResponse
+	46, // 81: reckon.v1.Subscriptions.Health:output_type -> reckon.v1.SubscriptionHealthResponse
+	68, // [68:82] is the sub-list for method output_type
+	54, // [54:68] is the sub-list for method input_type
+	54, // [54:54] is the sub-list for extension type_name
+	54, // [54:54] is the sub-list for extension extendee
+	0,  // [0:54] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_subscriptions_proto_init() }
@@ -4147,7 +4217,7 @@ func file_reckon_v1_subscriptions_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_subscriptions_proto_rawDesc), len(file_reckon_v1_subscriptions_proto_rawDesc)),
-			NumEnums:      1,
+			NumEnums:      2,
 			NumMessages:   48,
 			NumExtensions: 0,
 			NumServices:   1,

@@ -60,7 +60,8 @@ type SubscriptionsClient interface {
 	Delete(ctx context.Context, in *DeleteSubscriptionRequest, opts ...grpc.CallOption) (*DeleteSubscriptionResponse, error)
 	Exists(ctx context.Context, in *ExistsSubscriptionRequest, opts ...grpc.CallOption) (*ExistsSubscriptionResponse, error)
 	// Moves the checkpoint backward or forward. Pending deliveries become invalid, and their later acks are ignored.
-	// Consumers stay connected. Parked events stay parked.
+	// Consumers stay connected. Parked events stay parked, except those from the new checkpoint on that hold their keys:
+	// they are delivered again at their places.
 	Reset(ctx context.Context, in *ResetSubscriptionRequest, opts ...grpc.CallOption) (*ResetSubscriptionResponse, error)
 	// Acknowledges all events up to and including one. Never moves the checkpoint backward.
 	Ack(ctx context.Context, in *AckRequest, opts ...grpc.CallOption) (*AckResponse, error)
@@ -72,9 +73,12 @@ type SubscriptionsClient interface {
 	Follow(ctx context.Context, in *FollowRequest, opts ...grpc.CallOption) (grpc.ServerStreamingClient[FollowResponse], error)
 	// Lists parked events in the order in which they were parked, in pages.
 	ListParked(ctx context.Context, in *ListParkedRequest, opts ...grpc.CallOption) (*ListParkedResponse, error)
-	// Delivers parked events again, before the other events of their keys.
+	// Delivers parked events again, before the other events of their keys. The events that are held behind them follow in
+	// order. Refused with INVALID_ARGUMENT if an event would overtake a parked one that holds its key. At most 10,000
+	// events are replayed at a time: if further ones stay parked, the call fails with LIMIT_EXCEEDED, and can be repeated.
 	ReplayParked(ctx context.Context, in *ReplayParkedRequest, opts ...grpc.CallOption) (*ReplayParkedResponse, error)
-	// Removes events from the list of parked events. They are not delivered again.
+	// Removes events from the list of parked events. They are not delivered again. The events that are held behind them
+	// follow in order.
 	DiscardParked(ctx context.Context, in *DiscardParkedRequest, opts ...grpc.CallOption) (*DiscardParkedResponse, error)
 	// Returns the health of one subscription or of all. Does not change anything.
 	Health(ctx context.Context, in *SubscriptionHealthRequest, opts ...grpc.CallOption) (*SubscriptionHealthResponse, error)
@@ -266,7 +270,8 @@ type SubscriptionsServer interface {
 	Delete(context.Context, *DeleteSubscriptionRequest) (*DeleteSubscriptionResponse, error)
 	Exists(context.Context, *ExistsSubscriptionRequest) (*ExistsSubscriptionResponse, error)
 	// Moves the checkpoint backward or forward. Pending deliveries become invalid, and their later acks are ignored.
-	// Consumers stay connected. Parked events stay parked.
+	// Consumers stay connected. Parked events stay parked, except those from the new checkpoint on that hold their keys:
+	// they are delivered again at their places.
 	Reset(context.Context, *ResetSubscriptionRequest) (*ResetSubscriptionResponse, error)
 	// Acknowledges all events up to and including one. Never moves the checkpoint backward.
 	Ack(context.Context, *AckRequest) (*AckResponse, error)
@@ -278,9 +283,12 @@ type SubscriptionsServer interface {
 	Follow(*FollowRequest, grpc.ServerStreamingServer[FollowResponse]) error
 	// Lists parked events in the order in which they were parked, in pages.
 	ListParked(context.Context, *ListParkedRequest) (*ListParkedResponse, error)
-	// Delivers parked events again, before the other events of their keys.
+	// Delivers parked events again, before the other events of their keys. The events that are held behind them follow in
+	// order. Refused with INVALID_ARGUMENT if an event would overtake a parked one that holds its key. At most 10,000
+	// events are replayed at a time: if further ones stay parked, the call fails with LIMIT_EXCEEDED, and can be repeated.
 	ReplayParked(context.Context, *ReplayParkedRequest) (*ReplayParkedResponse, error)
-	// Removes events from the list of parked events. They are not delivered again.
+	// Removes events from the list of parked events. They are not delivered again. The events that are held behind them
+	// follow in order.
 	DiscardParked(context.Context, *DiscardParkedRequest) (*DiscardParkedResponse, error)
 	// Returns the health of one subscription or of all. Does not change anything.
 	Health(context.Context, *SubscriptionHealthRequest) (*SubscriptionHealthResponse, error)

@@ -27,6 +27,7 @@ func checkFollowers() {
 func checkConsumers() {
 	retries := uint32(3)
 	definition := &reckon.Subscription{Name: "ticks", Selector: reckon.SelectStream("ticks"), MaxRetries: &retries}
+	definition.HoldKey = new(false)
 	must(store.CreateSubscription(ctx, definition))
 	equal(must(store.CreateSubscription(ctx, definition)).Created, false)
 	for _, other := range []*reckonv1.Selector{reckon.SelectAll(), reckon.SelectTags("eu")} {

@@ -153,7 +153,7 @@ def name_lack(lack):
 
 def parse_settings(words):
     pairs = (re.sub("([A-Z])", r"_\1", word).lower().split("=") for word in words)
-    return {key: int(value) for key, value in pairs}
+    return {key: json.loads(value) for key, value in pairs}
 
 
 class Steps:

@@ -152,7 +152,8 @@ def check_decisions(store, rival, name):
 
 def check_consumers(store, _, name):
     store.append(name, numbers("ack", "retry", "park", "last"), expect="no_stream")
-    equal(store.create_subscription(name, stream=name, max_retries=3).subscription.definition.max_retries, 3)
+    created = store.create_subscription(name, stream=name, max_retries=3, hold_key=False)
+    equal(created.subscription.definition.max_retries, 3)
     assert not store.create_subscription(name, stream=name, max_retries=3).created
     with raises(reckon.AlreadyExistsError):
         store.create_subscription(name)

@@ -51,7 +51,7 @@ def test_poison_is_parked_beside_stuck_handler(
         return [event.event_type for event in answer.events]
 
     client.append(name, [reckon.NewEvent("Hangs")], expect="any")
-    client.create_subscription(name, stream=name, max_retries=1, ack_timeout_ms=300)
+    client.create_subscription(name, stream=name, max_retries=1, ack_timeout_ms=300, hold_key=False)
     with closing(database):
         consuming = spawn(client.consume, name, handle, concurrency=concurrency, extend_for=0, stop=done)
         wait_until(list_parked)

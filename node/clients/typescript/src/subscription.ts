@@ -64,9 +64,8 @@ export async function createSubscription(
     ask(connection, v1.Subscriptions.method.create, { definition, keepOmittedSettings }, signal);
   let answer = await send(true);
   const stored = answer.subscription?.definition;
-  // The protocol cannot tell false and "" from an omitted setting.
-  if ((settings.holdKey === false && stored?.holdKey) || (settings.description === "" && stored?.description))
-    answer = await send(false);
+  // The protocol cannot tell "" from an omitted setting.
+  if (settings.description === "" && stored?.description) answer = await send(false);
   reportZeros(name, settings, stored);
   reportLack(name, answer, from, { onLack, onDoubt });
   return { created: answer.created };

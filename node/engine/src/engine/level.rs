@@ -72,6 +72,8 @@ impl FeatureLevel {
     pub const EXACT_TRACES: Self = Self(10);
     /// The same level adds updates of links, and refuses a new link whose stream exists.
     pub const LINK_UPDATES: Self = Self::EXACT_TRACES;
+    /// The same level adds the time of the change to the notice about a journal that is deleted during an import.
+    pub const DATED_NOTICES: Self = Self::EXACT_TRACES;
     /// The highest level that this program supports.
     pub const NEWEST: Self = Self::EXACT_TRACES;
 

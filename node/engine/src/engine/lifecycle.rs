@@ -174,12 +174,16 @@ impl Engine {
     ) -> Removed {
         let position = self.state.next_position;
         head.noticed_at = Some(position);
-        let record = notice_record(change, stream_id, &head, position);
+        let is_between_imports =
+            super::subscriptions::is_journal(stream_id) && self.journals_between_imports();
+        let is_dated = is_between_imports && self.level() >= super::FeatureLevel::DATED_NOTICES;
+        let occurred_at_us = is_dated.then_some(self.state.epoch_us.cast_signed());
+        let record = notice_record(change, stream_id, &head, position, occurred_at_us);
         self.active.set_head(stream_id, head);
         // The changed stream may be the stream of notices itself.
         let notices = self.active.head_here(NOTICES_STREAM).copied().or(notices);
         self.active.add_record_bytes(record.bytes().len());
-        if super::subscriptions::is_journal(stream_id) && self.journals_between_imports() {
+        if is_between_imports {
             self.push_between_imports(record, notices);
         } else {
             self.push(record, notices);

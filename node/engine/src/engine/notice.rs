@@ -80,6 +80,7 @@ pub(super) fn notice_record(
     stream_id: &str,
     head: &Head,
     position: u64,
+    occurred_at_us: Option<i64>,
 ) -> RecordView {
     let event_type = match change {
         StreamChange::Deleted => TYPE_DELETED,
@@ -91,7 +92,8 @@ pub(super) fn notice_record(
     };
     let data = serde_json::to_vec(&NoticeData::of(stream_id, head));
     let data = Bytes::from(data.expect("texts and numbers are always JSON"));
-    let draft = EventDraft::new(notice_id(position), event_type, &data);
+    let mut draft = EventDraft::new(notice_id(position), event_type, &data);
+    draft.occurred_at_us = occurred_at_us;
     encode_record(NOTICES_STREAM, &[draft]).expect("a stream name and one event make a record")
 }
 
@@ -146,7 +148,7 @@ impl StreamNotice {
         let data: NoticeData = serde_json::from_slice(event.data).ok()?;
         Some(Self {
             position: recorded.position,
-            epoch_us: recorded.epoch_us,
+            epoch_us: recorded.time_of_change_us(),
             change,
             stream: data.into_summary(status),
         })

@@ -71,6 +71,19 @@ impl RecordedEvent {
         Self { record, span, encrypted: None, version, position, epoch_us }
     }
 
+    /// The time that clients see. Notices before the first event of a store are stored with 0, so that an import can still
+    /// keep its earlier times.
+    pub fn shown_epoch_us(&self) -> u64 {
+        let is_undated = self.epoch_us == 0 && crate::event::is_system_stream(self.stream_id());
+        if is_undated { self.time_of_change_us() } else { self.epoch_us }
+    }
+
+    /// For a notice: when its change has happened. During an import, `epoch_us` is that of the last imported event.
+    pub(super) fn time_of_change_us(&self) -> u64 {
+        let occurred_at_us = self.event().occurred_at_us.and_then(|it| it.try_into().ok());
+        occurred_at_us.unwrap_or(self.epoch_us)
+    }
+
     /// The event at a span of the record. `index` is its index in the record; removed events count.
     pub(crate) fn new(stored: &StoredRecord, index: u32, span: EventSpan) -> Self {
         let index = u64::from(index);

@@ -12,7 +12,7 @@ use reckon_base::task;
 use reckon_engine::engine::{SubscriptionState, Subscriptions};
 use reckon_member::node::Node;
 use reckon_raft::Member;
-use tokio::sync::{Mutex, oneshot};
+use tokio::sync::{Mutex, MutexGuard, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -36,6 +36,7 @@ struct Shared {
     recorder: Recorder,
     metrics: Metrics,
     leading: Mutex<Leading>,
+    unparking: Arc<Mutex<()>>,
 }
 
 /// The emitters of one term.
@@ -79,7 +80,9 @@ impl Emitters {
     pub fn start(node: Node, member: Arc<Member>, interests: Interests, metrics: Metrics) -> Self {
         let recorder = Recorder::start(member.proposer().clone(), metrics.clone());
         let leading = Mutex::default();
-        let emitters = Self(Arc::new(Shared { member, interests, recorder, metrics, leading }));
+        let unparking = Arc::default();
+        let emitters =
+            Self(Arc::new(Shared { member, interests, recorder, metrics, leading, unparking }));
         let watcher = emitters.clone();
         task::spawn(supervise("emitters", emitters.0.metrics.clone(), move || {
             stop_when_leadership_changes(node.clone(), watcher.clone())
@@ -118,6 +121,8 @@ impl Emitters {
             offload: member.offload().clone(),
             interests: self.0.interests.clone(),
             recorder: self.0.recorder.clone(),
+            proposer: member.proposer().clone(),
+            unparking: Arc::clone(&self.0.unparking),
             metrics: self.0.metrics.subscriptions().clone(),
             memory: member.intake().memory().watch(),
             term,
@@ -130,6 +135,11 @@ impl Emitters {
         }
         leading.active.insert(name.to_owned(), started.clone());
         Ok(started)
+    }
+
+    /// Excludes other replays and discards. Two of them that choose from the same parked events could reorder a key.
+    pub async fn lock_unparking(&self) -> MutexGuard<'_, ()> {
+        self.0.unparking.lock().await
     }
 
     /// The emitter of a subscription, if one runs.

@@ -151,7 +151,8 @@ pub fn health(
     let unprocessed_ms = if has_emitter { running.processed_ms_ago } else { u64::MAX };
     let held_keys = state.held.len() as u64;
     // Reading continues once parked events are replayed or discarded.
-    let reading_is_paused = held_keys >= limits::SUBSCRIPTION_HELD_KEYS_MAX as u64;
+    let reading_is_paused =
+        definition.hold_key() && held_keys >= limits::SUBSCRIPTION_HELD_KEYS_MAX as u64;
     // The lag has no age for a replayed event.
     let is_overdue = lag_ms.max(running.failing_ms).min(unprocessed_ms) > definition.ack_timeout_ms;
     let is_reader_stopped = running.reader_problem.as_ref().is_some_and(|it| !it.is_warning);
@@ -173,6 +174,11 @@ pub fn health(
              them"
         ),
         (true, 0) => "no consumer is connected".to_owned(),
+        (_, 1..) if let Some(outage) = running.outage.as_ref().filter(|_| lag.events > 0) => {
+            // The rest can be an answer that quotes the event, and logs have this reason.
+            let cause = outage.split_once(": ").map_or(outage.as_str(), |(cause, _)| cause);
+            format!("the service is unavailable: {cause}")
+        }
         (true, _) if let Some(failing) = &running.failing => {
             format!(
                 "the event at position {} keeps failing, and no other is processed",
@@ -180,6 +186,9 @@ pub fn health(
             )
         }
         (true, _) => format!("no event was settled for {} s", unprocessed_ms / 1_000),
+        (false, _) if held_keys > 0 && definition.hold_key() => {
+            format!("keys wait behind parked events: {held_keys}; replay or discard these events")
+        }
         (false, _) => String::new(),
     };
     let mode = match (consumers, running.caught_up) {

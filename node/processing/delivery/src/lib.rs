@@ -15,4 +15,5 @@ pub mod monitor;
 mod readers;
 mod recorder;
 pub mod removals;
+pub mod replay;
 pub mod source;

@@ -43,6 +43,8 @@ use self::state::State;
 pub struct Options {
     /// The address that gossip names. `None`: the address that the client has used.
     pub address: Option<PeerAddress>,
+    /// Whether a catch-up subscription of `$all` may skip removed events.
+    pub accept_incomplete: bool,
 }
 
 /// The parts of a node that all calls use. Cheap to clone.
@@ -56,6 +58,7 @@ struct Parts {
     streams: StreamsService,
     subscriptions: SubscriptionsService,
     regexes: filter::Regexes,
+    accept_incomplete: bool,
 }
 
 /// Adds the services of the protocol. Without options it is off, and each call is refused with the name of the setting.
@@ -73,6 +76,7 @@ pub fn add_services(
         streams: data.streams.clone(),
         subscriptions: data.subscriptions.clone(),
         regexes: filter::Regexes::default(),
+        accept_incomplete: options.accept_incomplete,
     }));
     macro_rules! add {
         ($($server:expr),+) => {$(

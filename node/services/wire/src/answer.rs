@@ -58,7 +58,7 @@ pub fn event(recorded: &RecordedEvent) -> v1::Event {
         actor_id: event.actor_id.map(str::to_owned),
         schema_version: event.schema_version,
         occurred_at_us: event.occurred_at_us,
-        epoch_us: recorded.epoch_us,
+        epoch_us: recorded.shown_epoch_us(),
         erased,
         encryption_key: recorded.key_name().unwrap_or_default().to_owned(),
         key_id: recorded
@@ -134,7 +134,7 @@ fn subscription_notice(notice: &SubscriptionNotice) -> v1::Notice {
         feature: v1::Feature::Subscriptions.into(),
         change: definition_change(notice.change).into(),
         // This service encoded the definition that the engine stores, so decoding cannot fail.
-        subscription: v1::SubscriptionDefinition::decode(notice.definition.clone()).ok(),
+        subscription: super::decode_definition(&notice.definition).ok(),
         ..v1::Notice::default()
     }
 }

@@ -69,8 +69,9 @@ pub use snapshot::{
     snapshot_schema_version, snapshot_to_save,
 };
 pub use subscription::{
-    check_consumer, decode_definition, definition, definition_status, start_from, subscription,
-    subscription_checkpoint, subscription_key, subscription_type, unchangeable_difference,
+    check_consumer, decode_definition, definition, definition_status, encode_definition,
+    start_from, subscription, subscription_checkpoint, subscription_key, subscription_type,
+    unchangeable_difference,
 };
 use tonic::Status;
 pub use upcast::{acceptance_without_upcast, mixed_schema_versions, upcast_failed};

@@ -1,5 +1,6 @@
 //! Checks the definitions of subscriptions, fills in their defaults, and converts subscriptions to protocol messages.
 
+use bytes::Bytes;
 use prost::Message as _;
 use reckon_api::definition::{Field, Setting};
 use reckon_api::{Reason, v1};
@@ -124,7 +125,7 @@ fn check_setting(setting: &Setting<'_>) -> Result<(), Status> {
             let limit = Limit { name, maximum: *bytes_max };
             Err(limit_exceeded(&field(name), limit, value.len(), "bytes", ""))
         }
-        Field::Text { .. } | Field::Flag(_) => Ok(()),
+        Field::Text { .. } | Field::Flag { .. } => Ok(()),
     }
 }
 
@@ -206,7 +207,7 @@ pub fn unchangeable_difference(
 ) -> Option<&'static str> {
     let mut differences = before.differences(after);
     // The consumer strategy of KurrentDB can change. Without held keys, no stored state depends on the key.
-    if [before, after].iter().all(|it| it.is_of_kurrentdb() && !it.hold_key) {
+    if [before, after].iter().all(|it| it.is_of_kurrentdb() && !it.hold_key()) {
         differences.remove("key_expression");
     }
     v1::SubscriptionDefinition::FIXED_FIELDS.into_iter().find(|field| differences.contains(*field))
@@ -214,8 +215,16 @@ pub fn unchangeable_difference(
 
 /// Decodes a definition from the log.
 pub fn decode_definition(bytes: &[u8]) -> Result<v1::SubscriptionDefinition, Status> {
-    v1::SubscriptionDefinition::decode(bytes)
-        .map_err(|error| Reason::Internal.plain(format!("a definition cannot be read: {error}")))
+    let mut definition = v1::SubscriptionDefinition::decode(bytes)
+        .map_err(|error| Reason::Internal.plain(format!("a definition cannot be read: {error}")))?;
+    definition.hold_key = Some(definition.hold_key());
+    Ok(definition)
+}
+
+/// Encodes a definition for the log. Apply compares definitions by their bytes, in which `hold_key` is true or absent.
+pub fn encode_definition(definition: &v1::SubscriptionDefinition) -> Bytes {
+    let hold_key = definition.hold_key.filter(|holds| *holds);
+    v1::SubscriptionDefinition { hold_key, ..definition.clone() }.encode_to_vec().into()
 }
 
 /// Converts a subscription to its protocol message.

@@ -567,6 +567,8 @@ pub struct ProtocolsConfig {
     /// The address that these clients discover, as `host:port`. Empty: the address that the client has used. Set it if a
     /// proxy rewrites that address.
     pub kurrentdb_address: String,
+    /// Whether a catch-up subscription of `$all` skips the events that were removed before it got them. Otherwise it fails.
+    pub kurrentdb_accept_incomplete: bool,
 }
 
 /// The continuous backup.

@@ -39,6 +39,7 @@ async fn overview_names_event_member_and_backup() {
                 id: it.id,
                 reason: "<no total>".to_owned(),
                 after_ms: Some(200),
+                ..v1::Retry::default()
             });
             call.settle(v1::Settle { retry: retry.collect(), ..Default::default() });
         }

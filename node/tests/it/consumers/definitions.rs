@@ -229,17 +229,29 @@ async fn command_line_loses_no_setting_silently() {
     let node = &store.nodes[0];
     create(&client, all_events("mail")).await.unwrap();
     std::thread::scope(|scope| {
-        for option in ["--pool-size=3", "--buffer-size=4", "--max-in-flight=5", "--hold-key"] {
+        for option in ["--pool-size=3", "--buffer-size=4", "--max-in-flight=5", "--hold-key=false"]
+        {
             scope.spawn(move || reckon(node, &["subscription", "update", "mail", option]));
         }
     });
     let now = get(&client, SubscriptionRef::named("mail")).await.unwrap().definition.unwrap();
-    assert_eq!((now.pool_size, now.buffer_size, now.max_in_flight, now.hold_key), (3, 4, 5, true));
+    assert_eq!(
+        (now.pool_size, now.buffer_size, now.max_in_flight, now.hold_key()),
+        (3, 4, 5, false)
+    );
     for (verb, option, expected) in
-        [("create", "--hold-key=false", "has `yes`"), ("update", "--pool-size=0", "has `1`")]
+        [("create", "--buffer-size=0", "has `4`"), ("update", "--pool-size=0", "has `1`")]
     {
         let notices = reckon_notices(node, &["subscription", verb, "mail", "--all", option]);
         assert_eq!(notices.matches("counts as omitted").count(), 1, "{notices}");
         assert!(notices.contains(expected), "{notices}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn first_notice_has_its_real_time() {
+    let (_store, client) = one_node(&[]).await;
+    let created = create(&client, all_events("mail")).await.unwrap().subscription.unwrap();
+    let notices = crate::client_calls::read_stream(&client, "$subscriptions").await;
+    assert_eq!(notices[0].epoch_us, created.created_at_us);
 }

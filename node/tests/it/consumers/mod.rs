@@ -2,7 +2,9 @@
 
 mod definitions;
 mod failover;
+mod holding;
 mod parking;
 mod peek;
+mod sinks;
 mod versions;
 mod working;

@@ -16,25 +16,25 @@ use crate::client_calls::{
     TestConsumer, all_events, append, create, event, events, get, health, selects, stream_version,
 };
 
-async fn parked(client: &Client) -> Vec<v1::ParkedEvent> {
+pub(super) async fn parked(client: &Client) -> Vec<v1::ParkedEvent> {
     let subscription = Some("mail".into());
     let request = v1::ListParkedRequest { subscription, page_size: 2, ..Default::default() };
     client.list_parked(request).try_collect().await.expect("a list")
 }
 
-async fn replay(client: &Client, positions: &[u64]) -> u64 {
+pub(super) async fn replay(client: &Client, positions: &[u64]) -> u64 {
     let (subscription, positions) = (Some("mail".into()), positions.to_vec());
     let request = v1::ReplayParkedRequest { subscription, positions };
     client.replay_parked(request).await.expect("an answer").replayed
 }
 
-async fn discard(client: &Client, positions: &[u64], all: bool) -> u64 {
+pub(super) async fn discard(client: &Client, positions: &[u64], all: bool) -> u64 {
     let (subscription, positions) = (Some("mail".into()), positions.to_vec());
     let request = v1::DiscardParkedRequest { subscription, positions, all };
     client.discard_parked(request).await.expect("an answer").discarded
 }
 
-async fn until_parked(client: &Client, number: u64) {
+pub(super) async fn until_parked(client: &Client, number: u64) {
     eventually("events are parked", || async {
         let subscription = get(client, "mail").await.ok()?;
         (subscription.parked == number).then_some(())
@@ -46,7 +46,11 @@ async fn until_parked(client: &Client, number: u64) {
 async fn failing_event_is_parked_after_max_retries() {
     let (mut store, client) = one_node(&[]).await;
     append(&client, &["a", "a", "b"]).await;
-    let definition = v1::SubscriptionDefinition { max_retries: Some(2), ..all_events("mail") };
+    let definition = v1::SubscriptionDefinition {
+        max_retries: Some(2),
+        hold_key: Some(false),
+        ..all_events("mail")
+    };
     create(&client, definition).await.unwrap();
     let mut consumer = TestConsumer::connect(&client, "mail").await;
     let mut attempts = Vec::new();
@@ -128,8 +132,7 @@ async fn event_that_breaks_every_connection_is_parked() {
 async fn held_key_replays_parked_events_in_order() {
     let (_store, client) = one_node(&[]).await;
     append(&client, &["a", "a", "b"]).await;
-    let definition = v1::SubscriptionDefinition { hold_key: true, ..all_events("mail") };
-    create(&client, definition).await.unwrap();
+    create(&client, all_events("mail")).await.unwrap();
     let mut consumer = TestConsumer::connect(&client, "mail").await;
     let first = consumer.next().await;
     consumer.park(&first, "broken");
@@ -172,6 +175,7 @@ async fn event_is_parked_when_selector_evaluation_fails() {
         v1::EventPayload { conditions: Vec::new(), expression: format!("{loops}.size() >= 0") };
     let definition = v1::SubscriptionDefinition {
         selector: selects(v1::selector::Kind::EventPayload(payload)),
+        hold_key: Some(false),
         ..all_events("mail")
     };
     create(&client, definition).await.unwrap();
@@ -223,8 +227,7 @@ async fn subscription_stalls_at_the_held_key_limit() {
         let request = v1::AppendRequest { appends: appends.collect(), condition: None };
         store.nodes[0].streams().append(request).await.expect("an append");
     }
-    let definition = v1::SubscriptionDefinition { hold_key: true, ..all_events("mail") };
-    create(&client, definition).await.unwrap();
+    create(&client, all_events("mail")).await.unwrap();
     let mut consumer = TestConsumer::connect(&client, "mail").await;
     let parking = async {
         loop {
@@ -246,10 +249,12 @@ async fn subscription_stalls_at_the_held_key_limit() {
     assert!(held == waiting.parked && held < STREAMS, "{waiting:?}");
     consumer.expect_no_delivery().await;
 
-    let replayed = replay(&client, &[]).await;
-    let mut taken = consumer.take((STREAMS - held + replayed) as usize).await;
-    assert_eq!(replay(&client, &[]).await, held - replayed);
-    taken.extend(consumer.take((held - replayed) as usize).await);
+    let all = v1::ReplayParkedRequest { subscription: Some("mail".into()), positions: Vec::new() };
+    let first = client.replay_parked(all).await;
+    assert_eq!(first.is_err(), held > HELD_MAX, "events that stay parked are an error: {first:?}");
+    let mut taken = consumer.take((STREAMS - held + HELD_MAX) as usize).await;
+    assert_eq!(replay(&client, &[]).await, held - HELD_MAX);
+    taken.extend(consumer.take((held - HELD_MAX) as usize).await);
     taken.sort_unstable();
     taken.dedup();
     assert_eq!(taken.len() as u64, STREAMS, "every event is delivered");

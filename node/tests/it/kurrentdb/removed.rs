@@ -1,5 +1,7 @@
 //! Catch-up subscriptions that resume before removed events.
 
+use reckon_kurrentdb_api as api;
+use reckon_kurrentdb_api::read_options::Extent;
 use reckon_testkit::reckon;
 
 use super::caller::{ANY, events, from, with_prefixes};
@@ -8,7 +10,7 @@ use crate::data::links::wait_for_metric;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn resumed_subscription_counts_only_selected_skips() {
-    let (store, caller) = one_node(&[]).await;
+    let (store, caller) = one_node(&["protocols.kurrentdb_accept_incomplete=true"]).await;
     let node = &store.nodes[0];
     for stream in ["kept", "complete", "lacking"] {
         caller.append(stream, ANY, events(3)).await;
@@ -28,4 +30,18 @@ async fn resumed_subscription_counts_only_selected_skips() {
         caller.subscribe(options).await;
     }
     wait_for_metric(node, &metric("certain"), |it| it == 4).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn subscription_of_all_refuses_to_skip_events() {
+    let (store, caller) = one_node(&[]).await;
+    for stream in ["kept", "lacking"] {
+        caller.append(stream, ANY, events(3)).await;
+    }
+    reckon(&store.nodes[0], &["stream", "delete", "lacking", "--yes"]);
+    caller.subscribe(with_prefixes(from("$all", 1), "kept")).await;
+    caller.subscribe(from("lacking", 0)).await;
+    let extent = Some(Extent::Subscription(api::Empty {}));
+    let refused = caller.open(api::ReadOptions { extent, ..from("$all", 1) }).await.unwrap_err();
+    assert!(refused.message().contains("kurrentdb_accept_incomplete"), "{refused}");
 }

@@ -105,8 +105,8 @@ async fn subscription_commands_deliver_and_park_events() {
 
     // The program parks two further events.
     page.change("--exec ./bill", "--limit 2 --exec sh -c 'cat; exit 65'");
-    for documented in ["--position 1204", "--position 1310"] {
-        let position = append_order(node).await;
+    for (documented, stream) in [("--position 1204", "orders-1"), ("--position 1310", "orders-2")] {
+        let position = append_to(node, stream).await;
         page.change(documented, &format!("--position {position}"));
     }
     let (address, received) = start_sink().await;
@@ -116,13 +116,17 @@ async fn subscription_commands_deliver_and_park_events() {
     tokio::time::timeout(DEADLINE, received.cancelled()).await.expect("the sink gets an event");
 
     let printed = page.run_rest().await;
-    assert_contains(&printed, &["orders-1@13", "orders-1@14"]);
+    assert_contains(&printed, &["orders-1@13", "orders-2@0"]);
     assert_eq!(printed.matches("\n1 parked event").count(), 2, "{printed}");
 }
 
 /// Appends an event to `orders-1`. Returns its position.
 pub async fn append_order(node: &NodeProcess) -> u64 {
-    let request = append("orders-1", &Uuid::now_v7().to_string(), "{}");
+    append_to(node, "orders-1").await
+}
+
+async fn append_to(node: &NodeProcess, stream: &str) -> u64 {
+    let request = append(stream, &Uuid::now_v7().to_string(), "{}");
     node.streams().append(request).await.expect("an acknowledgement");
     read_all(node).await.expect("the events").last().expect("an event").position
 }

@@ -56,7 +56,8 @@ async fn parked_event_stays_and_space_returns_afterwards() {
     let (store, client) =
         one_node(&["storage.reclaim_after_ms=1000", "storage.retention_interval_ms=1000"]).await;
     let node = &store.nodes[store.at_newest_level().await];
-    create(&client, all_events("mail")).await.unwrap();
+    let definition = v1::SubscriptionDefinition { hold_key: Some(false), ..all_events("mail") };
+    create(&client, definition).await.unwrap();
     append_events(&client, "a", 200).await;
     let mut consumer = TestConsumer::connect(&client, "mail").await;
     let delivery = consumer.next().await;

@@ -62,7 +62,8 @@ async fn only_selected_events_are_held_back() {
 async fn parked_and_replayed_events_remain() {
     let (_store, client) = one_node(&[]).await;
     append_events(&client, "a", 3).await;
-    create(&client, all_events("mail")).await.expect("a subscription");
+    let definition = v1::SubscriptionDefinition { hold_key: Some(false), ..all_events("mail") };
+    create(&client, definition).await.expect("a subscription");
     let mut consumer = TestConsumer::connect(&client, "mail").await;
     consumer.take(1).await;
     let delivery = consumer.next().await;

@@ -176,9 +176,11 @@ impl<'a> Checker<'a> {
             Note::Settled { call, id, how } => self.settle(place, *call, *id, *how),
             Note::Reading => drop(self.written_at.insert(place, self.written.clone())),
             Note::CheckpointRead { since, done } => self.check_checkpoint(*since, done),
-            Note::ParkedRead { since, parked } => {
-                if self.written_at.contains_key(since) {
-                    let kept = parked.iter().filter(|(at, _)| !self.unparked.contains(at));
+            Note::ParkedRead { since, parked, held } => {
+                // A reset ends the holds of the events that it delivers again.
+                if self.written_at.contains_key(since) && !self.planned.resets {
+                    let stays = |at| !self.unparked.contains(at) && !held.contains(at);
+                    let kept = parked.iter().filter(|(at, _)| stays(at));
                     self.holding.extend(kept.cloned());
                 }
             }
@@ -413,7 +415,12 @@ impl<'a> Checker<'a> {
             }
             let gone = was_parked && !parked.contains(&position);
             let replayed = self.replayed.get(&position);
-            let ended = replayed.is_some() && self.settled.get(&position) > replayed;
+            // Held events continue without a request, and a reset delivers those that hold a key again.
+            let ended = if self.planned.hold_key {
+                self.settled.contains_key(&position)
+            } else {
+                replayed.is_some() && self.settled.get(&position) > replayed
+            };
             if gone && !discarded.contains(&position) && !ended {
                 let story = self.notes_of(position);
                 let what = format!(

@@ -273,7 +273,10 @@ impl Consumer {
             Settlement::Park => v1::Settle { park: vec![v1::Park { id, reason }], ..none },
             Settlement::Retry => {
                 let after_ms = self.rng.random_ratio(1, 2).then(|| self.rng.random_range(0..200));
-                v1::Settle { retry: vec![v1::Retry { id, reason, after_ms }], ..none }
+                v1::Settle {
+                    retry: vec![v1::Retry { id, reason, after_ms, ..v1::Retry::default() }],
+                    ..none
+                }
             }
         }
     }

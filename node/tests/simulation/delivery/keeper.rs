@@ -12,6 +12,7 @@ use std::time::Duration;
 use rand::RngExt as _;
 use rand::rngs::StdRng;
 use reckon_api::v1;
+use reckon_node::delivery::dispatch::KEY_IS_HELD;
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
 use v1::streams_client::StreamsClient;
@@ -131,6 +132,7 @@ impl Keeper {
     async fn list_parked_events(&mut self) -> Result<Vec<(u64, String)>, Status> {
         let since = self.ledger.note(Note::Reading);
         let mut parked = Vec::new();
+        let mut held = Vec::new();
         let mut page_token = String::new();
         loop {
             let request = v1::ListParkedRequest {
@@ -143,13 +145,15 @@ impl Keeper {
                 async move { node.list_parked(request).await }
             });
             let page = page.await?;
+            let waiting = page.events.iter().filter(|event| event.reason == KEY_IS_HELD);
+            held.extend(waiting.map(|event| event.position));
             parked.extend(page.events.into_iter().map(|event| (event.position, event.key)));
             page_token = page.next_page_token;
             if page_token.is_empty() {
                 break;
             }
         }
-        self.ledger.note(Note::ParkedRead { since, parked: parked.clone() });
+        self.ledger.note(Note::ParkedRead { since, parked: parked.clone(), held });
         Ok(parked)
     }
 
@@ -237,6 +241,13 @@ impl Keeper {
         });
         if let Some(lagging) = health.await?.subscriptions.iter().find(|it| it.lag_events > 0) {
             return Ok(format!("{} held events are not processed", lagging.lag_events));
+        }
+        // The store releases held events by itself.
+        if self.planned.hold_key {
+            let now = self.list_parked_events().await?;
+            if now.into_iter().map(|(at, _)| at).collect::<BTreeSet<_>>() != parked {
+                return Ok("the parked events have changed".to_owned());
+            }
         }
         self.ledger.note(Note::Idle { head });
         Ok(String::new())

@@ -54,6 +54,8 @@ pub enum Note {
     ParkedRead {
         since: usize,
         parked: Vec<(u64, String)>,
+        /// The positions of those that only wait for an earlier event of their key.
+        held: Vec<u64>,
     },
     Replaying {
         positions: Vec<u64>,

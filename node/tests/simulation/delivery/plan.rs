@@ -130,7 +130,7 @@ impl SubscriptionPlan {
             retry_backoff_ms_max: 60,
             max_in_flight: self.max_in_flight,
             buffer_size: self.buffer_size,
-            hold_key: self.hold_key,
+            hold_key: Some(self.hold_key),
             ..v1::SubscriptionDefinition::default()
         }
     }

@@ -74,9 +74,24 @@ fn every_setting_is_a_field_of_the_specification() {
         let expected = match setting.field {
             Field::Number { .. } if !setting.is_time() => "integer",
             Field::Number { .. } | Field::Text { .. } => "string",
-            Field::Flag(_) => "boolean",
+            Field::Flag { .. } => "boolean",
         };
         assert_eq!(field["type"], expected, "{name}");
+    }
+}
+
+#[test]
+fn omitted_hold_key_accepts_the_stored_value() {
+    for (fields, hold_key, differs) in [
+        (json!({}), Some(true), false),
+        (json!({}), Some(false), false),
+        (json!({ "holdKey": false }), None, false),
+        (json!({ "holdKey": false }), Some(true), true),
+        (json!({ "holdKey": true }), Some(false), true),
+    ] {
+        let stored = v1::SubscriptionDefinition { hold_key, ..defined(json!({})) };
+        let found = difference(&defined(fields.clone()), &stored);
+        assert_eq!(found.changeable == ["holdKey"], differs, "{fields} {hold_key:?}");
     }
 }
 
@@ -109,7 +124,6 @@ fn changeable() -> Vec<(&'static str, Value)> {
         ("strategy", json!({ "strategy": "DropNewest" })),
         ("strategy", json!({ "strategy": "Error" })),
         ("bufferWarningPercent", json!({ "bufferWarningPercent": 50 })),
-        ("holdKey", json!({ "holdKey": true })),
         ("sink", json!({ "sink": { "url": "http://a" } })),
         ("sink", json!({ "sink": { "url": "http://a", "mode": "Structured" } })),
         ("sink", json!({ "sink": { "url": "http://a", "batchMax": 10 } })),

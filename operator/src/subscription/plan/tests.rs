@@ -98,11 +98,11 @@ fn equal_subscription_is_adopted() {
 
 #[test]
 fn changeable_fields_are_corrected() {
-    let observed = Observed { store: with(json!({ "poolSize": 7, "holdKey": true })), ..wanted() };
+    let observed = Observed { store: with(json!({ "poolSize": 7, "maxRetries": 1 })), ..wanted() };
     let plan = check(&observed, &["Update"], Outcome::Working, reason::UPDATING);
     assert_eq!(
         plan.actions,
-        [Action::Update { fields: vec!["holdKey".to_owned(), "poolSize".to_owned()] }]
+        [Action::Update { fields: vec!["maxRetries".to_owned(), "poolSize".to_owned()] }]
     );
 }
 

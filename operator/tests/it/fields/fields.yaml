@@ -194,7 +194,7 @@ subscriptions:
       ackTimeout: {set: 77s, effect: "ack_timeout_ms: 77000", wrong: 1ms}
       retryBackoff.min: {set: 777ms, effect: "retry_backoff_ms_min: 777", wrong: 1h}
       retryBackoff.max: {set: 77s, effect: "retry_backoff_ms_max: 77000", wrong: 1ms}
-      holdKey: {set: true, effect: "hold_key: true"}
+      holdKey: {set: true, effect: "hold_key: Some(true)", revert: KeepsEffect}
       strategy: {set: DropOldest, effect: "strategy: DropOldest", wrong: Drop}
       deletionPolicy: {set: Retain, wrong: Keep, checked_by: deletion_follows_the_deletion_policy}
       storeRef.name: {set: other-store, effect: other-store, wrong: "", change: Refused}

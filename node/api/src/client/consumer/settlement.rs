@@ -20,6 +20,15 @@ pub enum Settlement {
         /// The minimum delay before the redelivery. `None`: the subscription's backoff.
         after: Option<Duration>,
     },
+    /// Like `Retry`, but the service to which the handler passes the event has failed. This uses up no retry.
+    Unavailable {
+        /// What has failed, for people. The health of the subscription shows the part before the first `: `.
+        reason: String,
+        /// The minimum delay before the redelivery, if it is longer than the subscription's backoff.
+        after: Option<Duration>,
+        /// False: the event may be the cause, as of a timeout. The failure then uses up a retry if other events succeed.
+        is_certain: bool,
+    },
     /// The event is parked until a person replays or discards it.
     Park {
         /// Why the event is parked, for people.
@@ -73,13 +82,18 @@ impl Settlement {
             Self::Park { reason } => {
                 message.park.push(v1::Park { id, reason: shortened(reason) });
             }
-            Self::Retry { reason, after } => message.retry.push(v1::Retry {
-                id,
-                reason: shortened(reason),
-                after_ms: after.map(|after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX)),
-            }),
+            Self::Retry { reason, after } => message.retry.push(retry(id, reason, after)),
+            Self::Unavailable { reason, after, is_certain } => {
+                let outage = if is_certain { v1::Outage::Certain } else { v1::Outage::Possible };
+                message.retry.push(v1::Retry { outage: outage.into(), ..retry(id, reason, after) });
+            }
         }
     }
+}
+
+fn retry(id: u64, reason: String, after: Option<Duration>) -> v1::Retry {
+    let after_ms = after.map(|after| u64::try_from(after.as_millis()).unwrap_or(u64::MAX));
+    v1::Retry { id, reason: shortened(reason), after_ms, ..v1::Retry::default() }
 }
 
 fn shortened(mut reason: String) -> String {

@@ -102,8 +102,9 @@ function nameLack(lack: Lack): string {
   return lack.kind === "removed" ? `removed@${lack.firstVersion}` : lack.kind;
 }
 
-function parseSettings(words: string[]): Record<string, number> {
-  return Object.fromEntries(words.map((word) => word.split("=")).map(([key = "", value]) => [key, Number(value)]));
+function parseSettings(words: string[]): Record<string, number | boolean> {
+  const pairs = words.map((word) => word.split("="));
+  return Object.fromEntries(pairs.map(([key = "", value = ""]) => [key, JSON.parse(value) as number | boolean]));
 }
 
 function defineSteps(store: Client, name: string): Record<string, (...words: string[]) => Promise<unknown>> {

@@ -210,7 +210,7 @@ async function consumes(store: Client) {
     { expect: "no-stream" },
   );
   const create = (maxRetries: number) =>
-    store.createSubscription("jobs", { stream: "jobs" }, { maxRetries, retryBackoffMsMin: 10 });
+    store.createSubscription("jobs", { stream: "jobs" }, { maxRetries, retryBackoffMsMin: 10, holdKey: false });
   await create(3);
   assert.deepEqual(await create(3), { created: false });
   await assert.rejects(create(4), { reason: "SUBSCRIPTION_EXISTS" });

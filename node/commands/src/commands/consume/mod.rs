@@ -173,6 +173,7 @@ fn describe_overrun(delivery: v1::Delivery) -> String {
 fn describe_failure(delivery: &v1::Delivery, settlement: &Settlement) -> Option<String> {
     let (reason, next) = match settlement {
         Settlement::Retry { reason, .. } => (reason, "is retried, or parked if no retry is left"),
+        Settlement::Unavailable { reason, .. } => (reason, "is retried"),
         Settlement::Park { reason } => (reason, "is parked"),
         Settlement::Ack | Settlement::Skip => return None,
     };

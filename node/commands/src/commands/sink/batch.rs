@@ -73,9 +73,9 @@ async fn send_all(
 async fn send(requests: &Requests, batch: Vec<Waiting>) {
     let (deliveries, settle): (Vec<_>, Vec<_>) = batch.into_iter().unzip();
     let Some(together) = requests.send(&deliveries).await else { return };
-    let alone = deliveries.len() > 1 && matches!(together, Settlement::Park { .. });
+    let alone = deliveries.len() > 1 && may_be_one_event(&together, &deliveries);
     for (delivery, settle) in deliveries.iter().zip(settle) {
-        // The sink refused the whole batch, perhaps because of one event. Send each event alone to find it.
+        // Send each event alone to find the one that has failed the batch.
         let settlement = if alone {
             requests.send(std::slice::from_ref(delivery)).await
         } else {
@@ -88,6 +88,17 @@ async fn send(requests: &Requests, batch: Vec<Waiting>) {
     }
 }
 
+/// Whether a single event may have caused the result of a batch.
+fn may_be_one_event(settlement: &Settlement, deliveries: &[v1::Delivery]) -> bool {
+    match settlement {
+        Settlement::Park { .. } | Settlement::Retry { after: None, .. } => true,
+        Settlement::Retry { .. } | Settlement::Unavailable { is_certain: false, .. } => {
+            deliveries.iter().any(|delivery| delivery.attempt > 1)
+        }
+        Settlement::Unavailable { .. } | Settlement::Ack | Settlement::Skip => false,
+    }
+}
+
 fn log_settlement(delivery: &v1::Delivery, settlement: &Settlement) {
     let (position, stream) = match &delivery.event {
         Some(event) => (event.position, event.stream_id.as_str()),
@@ -97,6 +108,9 @@ fn log_settlement(delivery: &v1::Delivery, settlement: &Settlement) {
     match settlement {
         Settlement::Retry { reason, after } => {
             tracing::warn!(position, stream, attempt, reason, ?after, "the event will be retried");
+        }
+        Settlement::Unavailable { reason, after, .. } => {
+            tracing::warn!(position, stream, attempt, reason, ?after, "the service is unavailable");
         }
         Settlement::Park { reason } => {
             tracing::error!(position, stream, attempt, reason, "the event was parked");

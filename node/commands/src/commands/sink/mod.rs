@@ -12,12 +12,14 @@ use std::time::Duration;
 
 use batch::Batches;
 use cloud_event::Mode;
+use futures::FutureExt as _;
 use metrics::Metrics;
 use reckon_api::client::{ConsumerOptions, Progress};
 use reckon_api::{Client, v1};
 use reckon_program::probe::Probe;
 use reckon_telemetry::Identity;
 use request::{Requests, Target};
+use tokio::sync::Notify;
 use tracing::Level;
 
 use crate::arguments::header::Header;
@@ -40,12 +42,16 @@ The answer to a request decides what happens to the event:
   2xx                 the event is acknowledged
   400, 413, 415, 422  the event is parked, with the status and the answer's start as the reason
   410                 the sink is gone permanently: the program ends, undelivered events are kept
-  any other           the event is retried, after the time in Retry-After if there is one
-  no answer in time   the event is retried
+  429, 503, no connection
+                      the service is unavailable: the event waits, and uses up no retry
+  3xx, 401, 403, 404, 405, 407, 408, 421, 425, 501, 502, 504 and above, no answer in time
+                      the same, but a retry is used up if the service accepts other events
+  any other           the event is retried, and parked when no retry is left
 
-The reason of a parked event has at most 200 characters of the answer. If the sink refuses a batch,
-its events are sent again one by one, so that only the refused ones are parked. If a connection
-breaks, the request is sent once more at once: the sink may have closed an idle connection.
+No event is sent again before the time in Retry-After. The reason of a parked event has at most 200
+characters of the answer. If a batch fails, its events are sent again one by one, so that only the
+failing ones are parked. If a connection breaks, the request is sent once more at once: the sink may
+have closed an idle connection.
 
 Events of one key are sent one after the other. The attributes of a CloudEvent are id, source
 (reckon/STORE/STREAM), type, subject (the stream), time, datacontenttype, reckonposition,
@@ -56,7 +62,7 @@ in traceparent.
 Spans and logs are exported if OTEL_EXPORTER_OTLP_ENDPOINT is set.
 
 For https the system's certificates are trusted, or those in SSL_CERT_FILE. Changes of the sink in
-the subscription's definition take effect after a restart.
+the subscription's definition take effect at once.
 
 Examples:
   reckon sink billing
@@ -99,7 +105,7 @@ impl Sink {
             }
             None => None,
         };
-        let sink = self.definition(client).await?;
+        let mut sink = self.definition(client).await?;
         let store = match &self.store {
             Some(store) => store.clone(),
             None => client.members().await?.cluster_id,
@@ -107,6 +113,32 @@ impl Sink {
         let identity =
             Identity { service: "reckon-sink", instance: consumer_name(), store: store.clone() };
         reckon_telemetry::configure(&identity, None);
+        let terminated = termination_signal.shared();
+        let ended = async {
+            loop {
+                let delivering = self.deliver(client, sink, &store, &metrics, terminated.clone());
+                Box::pin(delivering).await?;
+                if terminated.clone().now_or_never().is_some() {
+                    return Ok(());
+                }
+                sink = self.definition(client).await?;
+            }
+        };
+        let ended = ended.await;
+        tracing::info!("ended");
+        reckon_telemetry::finish();
+        ended
+    }
+
+    /// Delivers events until `terminated` completes, or the definition has another sink.
+    async fn deliver(
+        &self,
+        client: &Client,
+        sink: v1::Sink,
+        store: &str,
+        metrics: &Metrics,
+        terminated: impl Future<Output = ()>,
+    ) -> Result<(), Failure> {
         let batch_max = sink.batch_max.max(1) as usize;
         let concurrency = or_default(sink.concurrency, CONCURRENCY_DEFAULT) as usize;
         let target = Target {
@@ -117,7 +149,7 @@ impl Sink {
                 timeout_ms => Duration::from_millis(timeout_ms),
             },
             url: sink.url.clone(),
-            store,
+            store: store.to_owned(),
         };
         // The other parts of the URL often contain a secret.
         let uri = target.url.parse::<http::Uri>().ok();
@@ -125,7 +157,9 @@ impl Sink {
             subscription = self.subscription, host = uri.as_ref().and_then(http::Uri::host), mode = ?target.mode, batch_max, concurrency,
             "delivering"
         );
-        let requests = Arc::new(Requests::new(target, metrics)?);
+        let requests = Arc::new(Requests::new(target, metrics.clone())?);
+        let changed = Arc::new(Notify::new());
+        let change = Arc::clone(&changed);
         let consumer = client
             .consumer(self.subscription.as_str())
             .options(ConsumerOptions {
@@ -139,12 +173,18 @@ impl Sink {
             .accept_unconverted(self.conversion.accept_unconverted)
             // Each request has its own timeout, and would continue after its handler is dropped.
             .extend_for(Duration::MAX)
-            .observe(move |progress| log_progress(progress, &sink));
+            .observe(move |progress| {
+                if has_other_sink(&progress, &sink) {
+                    change.notify_one();
+                }
+                log_progress(progress);
+            });
         let batches = Batches::new(Arc::clone(&requests), batch_max, concurrency);
         let mut gone = None;
         let until_end = async {
             tokio::select! {
-                () = termination_signal => {}
+                () = terminated => {}
+                () = changed.notified() => tracing::info!("the sink in the definition has changed"),
                 answer = requests.wait_until_gone() => {
                     tracing::error!(answer, "the sink is gone permanently: the program ends");
                     gone = Some(answer);
@@ -152,10 +192,10 @@ impl Sink {
             }
         };
         let ended = consumer.run(|delivery| batches.deliver(delivery), until_end).await;
-        tracing::info!("ended");
-        reckon_telemetry::finish();
         match gone {
-            Some(answer) => Err(Failure::SinkGone { subscription: self.subscription, answer }),
+            Some(answer) => {
+                Err(Failure::SinkGone { subscription: self.subscription.clone(), answer })
+            }
             None => Ok(ended?),
         }
     }
@@ -174,18 +214,24 @@ impl Sink {
     }
 }
 
-fn log_progress(progress: Progress, sink: &v1::Sink) {
+fn has_other_sink(progress: &Progress, sink: &v1::Sink) -> bool {
+    let definition = match progress {
+        Progress::Opened(opened) => {
+            opened.subscription.as_ref().and_then(|it| it.definition.as_ref())
+        }
+        Progress::Updated(definition) => Some(&**definition),
+        _ => None,
+    };
+    definition.is_some_and(|definition| definition.sink.as_ref() != Some(sink))
+}
+
+fn log_progress(progress: Progress) {
     match progress {
         Progress::Opened(opened) => tracing::info!(standby = opened.standby, "consuming"),
         Progress::Standby(standby) => {
             tracing::info!(standby, "the consumer's standby state has changed");
         }
         Progress::Interrupted(error) => tracing::warn!(%error, "waiting for the store"),
-        Progress::Updated(definition) if definition.sink.as_ref() != Some(sink) => {
-            tracing::warn!(
-                "the sink in the definition has changed: restart this program to use it"
-            );
-        }
         _ => {}
     }
 }

@@ -154,14 +154,19 @@ impl Requests {
         let answer = async {
             let again = request.clone();
             let answer = match self.http.request(request).await {
+                Err(error) if error.is_connect() => {
+                    return Err(outage(innermost_cause(&error), true));
+                }
                 // The server may close an idle connection just when it is reused. Send the request again at once; if it
                 // was processed nevertheless, the receiver can recognise the event by its id. The other idle
                 // connections may be closed too, so this one is new.
-                Err(error) if !error.is_connect() => self.http_unpooled.request(again).await,
+                Err(_) => self.http_unpooled.request(again).await,
                 answer => answer,
             };
-            let (head, body) = answer.map_err(|error| innermost_cause(&error))?.into_parts();
-            Ok::<_, String>((head.status, head.headers, read_beginning(body).await))
+            // The event may have crashed the service, also if the second request cannot connect.
+            let answer = answer.map_err(|error| outage(innermost_cause(&error), false))?;
+            let (head, body) = answer.into_parts();
+            Ok((head.status, head.headers, read_beginning(body).await))
         };
         let (class, settlement) = match tokio::time::timeout(self.target.timeout, answer).await {
             Ok(Ok((StatusCode::GONE, _, answer))) => {
@@ -170,10 +175,10 @@ impl Requests {
                 return None;
             }
             Ok(Ok((status, headers, answer))) => classify(status, &headers, &answer),
-            Ok(Err(fault)) => (Some(Class::Transport), Settlement::retry(fault)),
+            Ok(Err(settlement)) => (Some(Class::Transport), settlement),
             Err(_) => {
                 let ms = self.target.timeout.as_millis();
-                (Some(Class::Timeout), Settlement::retry(format!("no answer within {ms} ms")))
+                (Some(Class::Timeout), outage(format!("no answer within {ms} ms"), false))
             }
         };
         match class {
@@ -199,7 +204,19 @@ fn classify(status: StatusCode, headers: &HeaderMap, answer: &str) -> (Option<Cl
         .get(RETRY_AFTER)
         .and_then(|after| after.to_str().ok())
         .and_then(|after| parse_retry_after(after, now));
-    (Some(class), Settlement::Retry { reason, after })
+    let settlement = match status.as_u16() {
+        429 | 503 => Settlement::Unavailable { reason, after, is_certain: true },
+        // These concern the route, the credentials or a proxy. But a service can also give them for one event.
+        300..=399 | 401 | 403..=405 | 407 | 408 | 421 | 425 | 501 | 502 | 504.. => {
+            Settlement::Unavailable { reason, after, is_certain: false }
+        }
+        _ => Settlement::Retry { reason, after },
+    };
+    (Some(class), settlement)
+}
+
+const fn outage(reason: String, is_certain: bool) -> Settlement {
+    Settlement::Unavailable { reason, after: None, is_certain }
 }
 
 /// The status and the start of the answer, as a reason.
@@ -286,7 +303,14 @@ mod tests {
         for status in [200, 201, 204, 299] {
             assert_eq!(settled(status), Settlement::Ack, "{status}");
         }
-        for status in [301, 401, 403, 404, 408, 409, 425, 429, 500, 503, 599] {
+        for (statuses, is_certain) in [(&[429, 503][..], true), (&[301, 401, 404, 502, 504], false)]
+        {
+            for &status in statuses {
+                let reason = format!("{}: no", StatusCode::from_u16(status).unwrap());
+                assert_eq!(settled(status), outage(reason, is_certain));
+            }
+        }
+        for status in [409, 412, 500] {
             assert!(matches!(settled(status), Settlement::Retry { after: None, .. }), "{status}");
         }
         for status in [400, 413, 415, 422] {

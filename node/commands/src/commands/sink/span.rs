@@ -34,7 +34,7 @@ pub fn end(mut span: Span, settlement: Option<&Settlement>) {
     match settlement {
         None => span.fail("gone"),
         Some(Settlement::Park { .. }) => span.fail("parked"),
-        Some(Settlement::Retry { .. }) => span.fail("retried"),
+        Some(Settlement::Retry { .. } | Settlement::Unavailable { .. }) => span.fail("retried"),
         Some(_) => {}
     }
 }

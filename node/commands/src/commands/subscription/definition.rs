@@ -254,7 +254,7 @@ mod tests {
             buffer_size: 60,
             strategy: v1::BufferStrategy::DropNewest.into(),
             buffer_warning_percent: 70,
-            hold_key: true,
+            hold_key: Some(true),
             sink: Some(v1::Sink {
                 url: "http://x/".to_owned(),
                 mode: v1::SinkMode::Structured.into(),
@@ -271,7 +271,7 @@ mod tests {
         let changed = applied("--pool-size 5 --hold-key=false", found).unwrap();
         assert_eq!(
             changed,
-            v1::SubscriptionDefinition { pool_size: 5, hold_key: false, ..expected }
+            v1::SubscriptionDefinition { pool_size: 5, hold_key: Some(false), ..expected }
         );
     }
 

@@ -46,7 +46,7 @@ impl SettingArgs {
         self.0.ids().any(|id| id.as_str().starts_with(OF_SINK))
     }
 
-    /// Notices about options without effect: the protocol cannot tell 0, false or an empty text from an omitted setting.
+    /// Notices about options without effect: the protocol cannot tell 0 or an empty text from an omitted setting.
     pub fn describe_ignored(&self, subscription: &v1::Subscription) -> Vec<String> {
         let Some(stored) = &subscription.definition else { return Vec::new() };
         let mut wanted = stored.clone();
@@ -55,7 +55,7 @@ impl SettingArgs {
         let describe = |(name, value): (String, String)| {
             let option = name.replace(' ', "-");
             format!(
-                "--{option} is 0, false or empty, which counts as omitted: the subscription has `{value}`"
+                "--{option} is 0 or empty, which counts as omitted: the subscription has `{value}`"
             )
         };
         ignored.map(|(row, _)| describe(row)).collect()
@@ -76,9 +76,9 @@ impl SettingArgs {
                         value.clone_from(text);
                     }
                 }
-                Field::Flag(value) => {
+                Field::Flag { value, .. } => {
                     if let Some(flag) = options.get_one::<bool>(name) {
-                        *value = *flag;
+                        *value = Some(*flag);
                     }
                 }
             }
@@ -104,7 +104,7 @@ fn option(setting: &Setting<'_>) -> Arg {
             option.value_name("N").value_parser(number)
         }
         Field::Text { .. } => option.value_name("TEXT"),
-        Field::Flag(_) => option
+        Field::Flag { .. } => option
             .value_name("true|false")
             .value_parser(value_parser!(bool))
             .num_args(0..=1)
@@ -130,8 +130,8 @@ pub fn rows(definition: &v1::SubscriptionDefinition) -> Vec<(String, String)> {
             },
             Field::Text { value, .. } if value.is_empty() => "-".to_owned(),
             Field::Text { value, .. } => (*value).clone(),
-            Field::Flag(flag) if **flag => "yes".to_owned(),
-            Field::Flag(_) => "no".to_owned(),
+            Field::Flag { value: Some(true), .. } => "yes".to_owned(),
+            Field::Flag { .. } => "no".to_owned(),
         };
         (words(setting, " "), value)
     };

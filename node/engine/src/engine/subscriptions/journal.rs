@@ -160,11 +160,6 @@ fn encode_json(data: &impl Serialize) -> Vec<u8> {
     serde_json::to_vec(data).expect("texts and numbers are always JSON")
 }
 
-/// When the change has happened, in microseconds since 1970 UTC.
-fn time_of_change(recorded: &RecordedEvent) -> u64 {
-    recorded.event().occurred_at_us.map_or(recorded.epoch_us, i64::cast_unsigned)
-}
-
 fn event_id_at(position: u64) -> Uuid {
     Uuid::new_v5(&JOURNAL_IDS, &position.to_be_bytes())
 }
@@ -181,7 +176,7 @@ impl SubscriptionNotice {
         };
         Some(Self {
             position: recorded.position,
-            epoch_us: time_of_change(recorded),
+            epoch_us: recorded.time_of_change_us(),
             change,
             definition: Bytes::copy_from_slice(event.data),
         })
@@ -209,7 +204,7 @@ impl JournalEntry {
         let data: ParkedData = serde_json::from_slice(event.data).ok()?;
         Some(Self {
             version: recorded.version,
-            epoch_us: time_of_change(recorded),
+            epoch_us: recorded.time_of_change_us(),
             parked: Parked {
                 position: data.position,
                 stream_id: data.stream_id,

@@ -21,7 +21,9 @@ mod consumer;
 #[cfg(test)]
 mod group_tests;
 mod hand_out;
+mod holds;
 mod lane;
+mod outage;
 mod overdue;
 mod pins;
 mod progress;
@@ -41,6 +43,7 @@ use consumer::{Consumer, Liveness};
 pub use consumer::{ConsumerId, Demand, Role};
 use foldhash::quality::RandomState;
 pub use hand_out::Delivery;
+pub use holds::KEY_IS_HELD;
 use lane::Lane;
 use pins::Pins;
 pub use progress::{ParkedEvent, Reported};
@@ -80,6 +83,8 @@ struct Entry<E> {
     weight: usize,
     event: E,
     failures: u32,
+    /// The number of failures that were outages of a service, and are not in `failures`.
+    outages: u32,
     /// The number of consumers that were lost while the event was pending at them.
     losses: u32,
     /// A delivery was extended or has timed out.
@@ -116,6 +121,8 @@ pub struct Dispatch<E> {
     in_flight: usize,
     /// The number of unfinished events that were pending at a consumer when it was lost.
     suspects: usize,
+    /// The number of unfinished events that are replayed.
+    replays: usize,
     /// Size of all unfinished events, in bytes.
     weight: usize,
     /// The highest epoch of any key.
@@ -130,6 +137,8 @@ pub struct Dispatch<E> {
     done_to: u64,
     /// Held keys, with the number of parked events of each: new events of these keys are parked at once.
     held: BTreeMap<Key, u64>,
+    /// Held keys whose events from this position on wait in their lanes: see [`Self::resume`].
+    resuming: BTreeMap<Key, u64>,
     parked: Vec<ParkedEvent<E>>,
     dropped: Vec<Dropped>,
     /// Whether the next dropped event extends the last range in `dropped`.
@@ -140,6 +149,10 @@ pub struct Dispatch<E> {
     has_failed_last: bool,
     /// The position of the last event whose handler was slow and has then failed. It may hang again.
     last_slow_failure: Option<u64>,
+    /// The latest time of a delivery that was acknowledged.
+    accepted_ms: Option<u64>,
+    /// The reason of the last outage, unless an event was acknowledged since.
+    outage: Option<String>,
     /// The number of events that were finished since the last report.
     finished: u64,
 }
@@ -160,6 +173,7 @@ impl<E: Clone> Dispatch<E> {
             leases: BinaryHeap::new(),
             in_flight: 0,
             suspects: 0,
+            replays: 0,
             weight: 0,
             epoch: 0,
             now_ms: 0,
@@ -167,6 +181,7 @@ impl<E: Clone> Dispatch<E> {
             read_to,
             done_to: read_to,
             held: BTreeMap::new(),
+            resuming: BTreeMap::new(),
             parked: Vec::new(),
             dropped: Vec::new(),
             dropping: false,
@@ -174,6 +189,8 @@ impl<E: Clone> Dispatch<E> {
             counters: Counters::default(),
             has_failed_last: false,
             last_slow_failure: None,
+            accepted_ms: None,
+            outage: None,
             finished: 0,
         }
     }
@@ -193,20 +210,8 @@ impl<E: Clone> Dispatch<E> {
             self.leases = keys.map(|key| Reverse((self.now_ms, key))).collect();
         }
         self.settings = settings;
+        self.continue_released_keys();
         self.choose_served();
-    }
-
-    /// Sets the held keys as in the replicated state. Adds the parked events that are not reported yet.
-    pub fn set_held(&mut self, held: impl IntoIterator<Item = (Key, u64)>) {
-        self.held = held.into_iter().collect();
-        for parked in self.parked.iter().filter(|parked| parked.holds_key) {
-            *self.held.entry(Arc::clone(&parked.key)).or_default() += 1;
-        }
-    }
-
-    /// The number of held keys.
-    pub fn held_keys(&self) -> usize {
-        self.held.len()
     }
 
     /// Adds a consumer. `key_window` is the maximum number of pending events with the same key, at least 1.
@@ -299,9 +304,10 @@ impl<E: Clone> Dispatch<E> {
         self.entries.len() - self.in_flight
     }
 
-    /// The number of events that fit into the buffer before the overflow strategy applies.
+    /// The number of events that fit into the buffer before the overflow strategy applies. Replays take no slots, so
+    /// they do not block other keys.
     pub fn free_slots(&self) -> usize {
-        self.settings.buffer_size.saturating_sub(self.buffered())
+        self.settings.buffer_size.saturating_sub(self.buffered().saturating_sub(self.replays))
     }
 
     /// Size of all unfinished events, in bytes.
@@ -351,12 +357,13 @@ impl<E: Clone> Dispatch<E> {
         if let Some(entry) = self.entries.get_mut(&position) {
             // After a reset, an event may be offered both as a new event and as a replay. One delivery is enough for
             // both.
+            self.replays += usize::from(replayed && !entry.replayed);
             entry.replayed |= replayed;
             return Ok(());
         }
-        if !replayed && self.held.contains_key(&key) {
+        if !replayed && self.parks_new_events(&key) {
             self.done_to = self.done_to.max(position + 1);
-            self.park_event(position, key, event, 0, KEY_IS_HELD.to_owned());
+            self.hold(position, key, event);
             return Ok(());
         }
         let restored = failures > 0 || replayed || position < self.done_to;
@@ -380,6 +387,7 @@ impl<E: Clone> Dispatch<E> {
             weight,
             event,
             failures,
+            outages: 0,
             losses: 0,
             is_slow: false,
             deliveries: failures,
@@ -390,14 +398,16 @@ impl<E: Clone> Dispatch<E> {
             failure: None,
         };
         self.weight += weight;
+        self.replays += usize::from(replayed);
         self.entries.insert(position, entry);
         let epoch = self.epoch;
         let lane = self.lanes.entry(Arc::clone(&key)).or_insert_with(|| Lane::new(epoch));
         let last = lane.queue.back().is_none_or(|&last| last < position);
         if replayed || !last {
             let entries = &self.entries;
+            let keeps_order = self.settings.hold_key;
             lane.insert_replayed(position, |at| {
-                entries.get(&at).is_some_and(|entry| entry.replayed || !replayed)
+                keeps_order || entries.get(&at).is_some_and(|entry| entry.replayed || !replayed)
             });
         } else {
             lane.queue.push_back(position);
@@ -438,6 +448,7 @@ impl<E: Clone> Dispatch<E> {
     fn finish(&mut self, position: u64) -> Option<Entry<E>> {
         let entry = self.entries.remove(&position)?;
         self.weight -= entry.weight;
+        self.replays -= usize::from(entry.replayed);
         self.suspects -= usize::from(entry.losses > 0);
         self.finished += 1;
         if let Some((consumer, id)) = entry.flight {
@@ -476,6 +487,7 @@ impl<E: Clone> Dispatch<E> {
         }
         let ready = match (lane.next(), lane.bound) {
             _ if waits_until.is_some() => None,
+            (Some(next), _) if self.resuming.get(key).is_some_and(|from| next >= *from) => None,
             (Some(next), None) => Some((next, self.pins.consumer_of(key))),
             // The key moves to its new consumer when its pending events are settled.
             (Some(_), Some(bound)) if self.pins.consumer_of(key).is_some_and(|it| it != bound) => {
@@ -529,6 +541,3 @@ impl<E: Clone> Dispatch<E> {
         }
     }
 }
-
-/// The reason for parking an event of a held key.
-const KEY_IS_HELD: &str = "an earlier event of the key is parked";

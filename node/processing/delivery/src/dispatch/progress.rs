@@ -35,6 +35,7 @@ impl<E: Clone> Dispatch<E> {
     /// Parks an event that was never offered, because the selector could not decide about it.
     pub fn park_unoffered(&mut self, position: u64, key: Key, event: E, reason: String) {
         self.done_to = self.done_to.max(position + 1);
+        self.stop_resuming(&key);
         self.park_event(position, key, event, 0, reason);
     }
 
@@ -136,8 +137,8 @@ impl<E: Clone> Dispatch<E> {
             || self.parked.iter().any(|parked| parked.position == position)
     }
 
-    /// The number of parked events that are not reported yet.
-    pub fn unreported_parked(&self) -> usize {
-        self.parked.len()
+    /// The parked events that are not reported yet.
+    pub fn unreported_parked(&self) -> &[ParkedEvent<E>] {
+        &self.parked
     }
 }

@@ -59,7 +59,7 @@ impl From<&v1::SubscriptionDefinition> for Settings {
                 v1::BufferStrategy::DropNewest => Overflow::DropNewest,
                 v1::BufferStrategy::Error => Overflow::Error,
             },
-            hold_key: definition.hold_key,
+            hold_key: definition.hold_key(),
             group: GroupSettings::of(definition).map(|group| group.strategy),
         }
     }

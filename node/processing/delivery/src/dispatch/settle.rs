@@ -5,7 +5,7 @@ use std::sync::Arc;
 use reckon_base::limits::KURRENTDB_MEASUREMENTS_MAX;
 
 use super::consumer::Liveness;
-use super::{ConsumerId, Dispatch, Entry, Key};
+use super::{ConsumerId, Dispatch, Entry, KEY_IS_HELD, Key};
 
 /// The outcome of a delivery, as the consumer reports it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -17,6 +17,12 @@ pub enum Settlement {
     Retry {
         reason: String,
         after_ms: Option<u64>,
+    },
+    /// The service behind the consumer has failed. Unless `is_certain`, the event may be the cause.
+    Outage {
+        reason: String,
+        after_ms: Option<u64>,
+        is_certain: bool,
     },
     Park {
         reason: String,
@@ -51,12 +57,15 @@ impl<E: Clone> Dispatch<E> {
             consumer.settlement_ms.push_front(now_ms.saturating_sub(entry.leased_ms));
             consumer.settlement_ms.truncate(KURRENTDB_MEASUREMENTS_MAX);
         }
-        if !matches!(settlement, Settlement::Retry { .. }) {
+        if !matches!(settlement, Settlement::Retry { .. } | Settlement::Outage { .. }) {
             self.has_failed_last = false;
             self.counters.processed_at_ms = Some(now_ms);
         }
         match settlement {
             Settlement::Ack => {
+                let delivered_ms = self.entries.get(&position).map(|entry| entry.leased_ms);
+                self.accepted_ms = self.accepted_ms.max(delivered_ms);
+                self.outage = None;
                 self.counters.acknowledged += 1;
                 self.finish_and_restart_timeout(position, now_ms);
             }
@@ -66,7 +75,11 @@ impl<E: Clone> Dispatch<E> {
             }
             Settlement::Park { reason } => self.park(position, reason, now_ms),
             Settlement::Retry { reason, after_ms } => {
+                self.outage = None;
                 self.retry_or_park(position, reason, after_ms, now_ms);
+            }
+            Settlement::Outage { reason, after_ms, is_certain } => {
+                self.retry_after_outage(position, reason, after_ms, is_certain, now_ms);
             }
         }
         self.counters.settled_at_ms = Some(now_ms);
@@ -224,28 +237,14 @@ impl<E: Clone> Dispatch<E> {
             // The report lists the event as parked, which includes the end of its replay.
             self.replayed.remove(&position);
         }
+        // With the reason of held events, the failed one would be replayed without a request.
+        let reason = if reason == KEY_IS_HELD { format!("{reason:?}") } else { reason };
         self.park_event(position, Arc::clone(&key), event, attempts, reason);
         if self.settings.hold_key {
-            self.park_rest_of_key(&key);
+            self.resuming.remove(&key);
+            self.hold_lane(&key, 0);
         } else if let Some(lane) = self.lanes.get_mut(&key) {
             lane.restart_timeout(now_ms);
-        }
-    }
-
-    /// Parks all unfinished events of a key, because an earlier one is parked and holds the key.
-    fn park_rest_of_key(&mut self, key: &Key) {
-        let Some(first) = self.lanes.get(key).and_then(|lane| lane.queue.front().copied()) else {
-            return;
-        };
-        self.revoke_from(key, first);
-        let waiting: Vec<u64> =
-            self.lanes.get(key).map_or(Vec::new(), |lane| lane.queue.iter().copied().collect());
-        for position in waiting {
-            if let Some(Entry { event, attempts, .. }) = self.finish(position) {
-                self.replayed.remove(&position);
-                let reason = super::KEY_IS_HELD.to_owned();
-                self.park_event(position, Arc::clone(key), event, attempts, reason);
-            }
         }
     }
 }

@@ -10,6 +10,8 @@ use super::{ConsumerId, Dispatch, Entry};
 pub struct EventFailure {
     /// The time of the first one.
     pub since_ms: u64,
+    /// The time of the last one.
+    pub last_ms: u64,
     /// The reason of the last one.
     pub reason: String,
 }
@@ -18,7 +20,7 @@ impl<E> Entry<E> {
     pub(super) fn record_failure(&mut self, reason: &str, now_ms: u64) {
         let since_ms = self.failure.as_ref().map_or(now_ms, |failure| failure.since_ms);
         let reason = reason[..reason.floor_char_boundary(PARK_REASON_BYTES_MAX)].to_owned();
-        self.failure = Some(Box::new(EventFailure { since_ms, reason }));
+        self.failure = Some(Box::new(EventFailure { since_ms, last_ms: now_ms, reason }));
     }
 }
 

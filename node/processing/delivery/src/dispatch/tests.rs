@@ -612,3 +612,71 @@ fn event_that_crashes_consumers_is_parked_alone() {
     assert_eq!(parked[0].position, deadly);
     assert!(parked[0].reason.contains("4 consumers were lost"), "{}", parked[0].reason);
 }
+
+fn outage(is_certain: bool) -> Settlement {
+    Settlement::Outage { reason: "503".to_owned(), after_ms: None, is_certain }
+}
+
+/// Delivers the events that are due, and settles them. Those of `a` have an outage.
+fn fail_key_a(dispatch: &mut Dispatch<u64>, is_certain: bool, now_ms: u64) {
+    dispatch.tick(now_ms);
+    while let Some(delivery) = dispatch.next(now_ms) {
+        let settlement = if &*delivery.key == "a" { outage(is_certain) } else { Settlement::Ack };
+        dispatch.settle(ConsumerId(1), delivery.id, settlement, now_ms);
+    }
+}
+
+#[test]
+fn outage_uses_retries_only_beside_successes() {
+    for (is_certain, has_successes, is_parked) in
+        [(true, false, false), (false, false, false), (true, true, false), (false, true, true)]
+    {
+        let mut dispatch = with_strategy(Overflow::Block);
+        dispatch.attach(ConsumerId(1), Demand::Unlimited, 1);
+        dispatch.offer(offered(0, "a")).unwrap();
+        for round in 1..20 {
+            fail_key_a(&mut dispatch, is_certain, round * 100);
+            if has_successes {
+                dispatch.offer(offered(round, "b")).unwrap();
+                fail_key_a(&mut dispatch, is_certain, round * 100 + 1);
+            }
+        }
+        let case = format!("{is_certain} {has_successes}");
+        assert_eq!(!dispatch.report().parked.is_empty(), is_parked, "{case}");
+        assert_eq!(dispatch.outage().is_some(), !has_successes, "{case}");
+    }
+}
+
+#[test]
+fn key_that_fills_the_memory_is_parked() {
+    let mut dispatch = with_strategy(Overflow::Block);
+    dispatch.attach(ConsumerId(1), Demand::Unlimited, 1);
+    dispatch.offer(offered(0, "a")).unwrap();
+    assert!(!dispatch.seeks_other_keys());
+    fail_key_a(&mut dispatch, true, 0);
+    assert!(dispatch.seeks_other_keys());
+    dispatch.offer(offered(1, "b")).unwrap();
+    let weight = reckon_base::limits::SUBSCRIPTION_BYTES_MAX;
+    dispatch.offer(Offered { weight, ..offered(2, "a") }).unwrap();
+    for round in 1..6 {
+        fail_key_a(&mut dispatch, true, round * 100);
+    }
+    assert_eq!(dispatch.report().parked[0].position, 0);
+}
+
+#[test]
+fn new_events_wait_behind_the_last_replays() {
+    let mut dispatch = with_strategy(Overflow::Block);
+    dispatch.set_settings(Settings { hold_key: true, ..dispatch.settings().clone() });
+    dispatch.attach(ConsumerId(1), Demand::Unlimited, 1);
+    dispatch.set_read_to(5);
+    dispatch.set_held([("a".into(), 1)]);
+    dispatch.resume("a".into(), 3);
+    dispatch.offer(offered(5, "a")).unwrap();
+    dispatch.replay(3, Some(offered(3, "a")));
+    assert_eq!(deliver_all(&mut dispatch), [3]);
+    dispatch.replay(4, Some(offered(4, "a")));
+    dispatch.set_held([]);
+    assert_eq!(deliver_all(&mut dispatch), [4, 5]);
+    assert!(dispatch.report().parked.is_empty());
+}

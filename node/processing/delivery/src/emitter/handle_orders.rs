@@ -1,5 +1,6 @@
 //! Handles the orders that an emitter receives.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use reckon_api::definition::RETRY_BACKOFF_MS_MAX;
@@ -11,7 +12,7 @@ use super::{
     Attached, ConsumerChannel, ConsumerId, Definition, Emitter, EmitterError, End, Interrupted,
     Loaded, NewConsumer, Order, Reporting, Running, Sent, Source, Start,
 };
-use crate::dispatch::{Demand, Role, Settlement};
+use crate::dispatch::{Demand, Key, Role, Settlement};
 
 impl Emitter {
     pub(super) async fn handle_order(&mut self, order: Order) -> Result<(), End> {
@@ -51,7 +52,11 @@ impl Emitter {
                 }
                 self.acked.push(answer);
             }
-            Order::Refresh => self.refresh().await?,
+            Order::Refresh => {
+                self.releases.note_request();
+                self.refresh().await?;
+            }
+            Order::Released(plan) => self.finish_release(plan.map(|plan| *plan)).await?,
             Order::Health(answer) => drop(answer.send(self.running())),
         }
         Ok(())
@@ -108,9 +113,16 @@ impl Emitter {
         for delivery in skip {
             self.dispatch.settle(id, delivery, Settlement::Skip, now_ms);
         }
-        for v1::Retry { id: delivery, reason, after_ms } in retry {
-            let after_ms = after_ms.map(|after| after.min(RETRY_BACKOFF_MS_MAX));
-            self.dispatch.settle(id, delivery, Settlement::Retry { reason, after_ms }, now_ms);
+        for retry in retry {
+            let outage = retry.outage();
+            let reason = retry.reason;
+            let after_ms = retry.after_ms.map(|after| after.min(RETRY_BACKOFF_MS_MAX));
+            let settlement = if outage == v1::Outage::Unspecified {
+                Settlement::Retry { reason, after_ms }
+            } else {
+                Settlement::Outage { reason, after_ms, is_certain: outage == v1::Outage::Certain }
+            };
+            self.dispatch.settle(id, retry.id, settlement, now_ms);
         }
         for v1::Park { id: delivery, reason } in park {
             self.dispatch.settle(id, delivery, Settlement::Park { reason }, now_ms);
@@ -138,7 +150,7 @@ impl Emitter {
     }
 
     /// Updates the emitter to the current replicated state of the subscription.
-    async fn refresh(&mut self) -> Result<(), End> {
+    pub(super) async fn refresh(&mut self) -> Result<(), End> {
         let state = self.context.reader.subscription(&self.target.name);
         let Some(state) = state.filter(|state| state.id == self.target.id) else {
             return Err(End::Deleted);
@@ -206,10 +218,29 @@ impl Emitter {
             let events = new.into_iter().map(|at| Ok((at, definition.offer_at(at, &reader)?)));
             events.collect::<Result<Vec<_>, reckon_engine::engine::ReadError>>()
         };
-        for (position, event) in self.context.offload.run(reading).await? {
-            self.dispatch.replay(position, event);
+        let events = self.context.offload.run(reading).await?;
+        let parked_from = self.unwritten_holds();
+        for (position, event) in events {
+            match event {
+                // An earlier event of the key is skipped above, or has failed since the replay was planned.
+                Some(it) if parked_from.get(&it.key).is_some_and(|from| *from < position) => {
+                    self.dispatch.hold(position, it.key, it.event);
+                }
+                event => self.dispatch.replay(position, event),
+            }
         }
         Ok(())
+    }
+
+    /// The lowest position of each key that is parked and holds it, but whose report is not known to be written.
+    fn unwritten_holds(&self) -> BTreeMap<Key, u64> {
+        let unwritten = self.reporting.parked().iter().chain(self.dispatch.unreported_parked());
+        let mut positions = BTreeMap::new();
+        for parked in unwritten.filter(|it| it.holds_key && self.dispatch.settings().hold_key) {
+            let first = positions.entry(Arc::clone(&parked.key)).or_insert(parked.position);
+            *first = parked.position.min(*first);
+        }
+        positions
     }
 
     fn running(&self) -> Running {
@@ -246,6 +277,7 @@ impl Emitter {
                 attempts,
                 reason: failure.reason.clone(),
             }),
+            outage: self.dispatch.outage().map(str::to_owned),
             counters,
             reader_problem: None,
             filter_failures: self.source.selector().failures(),

@@ -10,6 +10,7 @@
 mod handle_orders;
 mod idle;
 mod order;
+mod release;
 mod report;
 
 use std::collections::{BTreeMap, HashMap};
@@ -24,8 +25,10 @@ use reckon_base::{limits, task};
 use reckon_engine::engine::{
     ReadError, RecordedEvent, SelectError, StateReader, SubscriptionState, SubscriptionTarget,
 };
+use reckon_raft::proposer::Proposer;
+use release::Releases;
 use report::Reporting;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -42,6 +45,9 @@ pub struct Context {
     pub offload: Offload,
     pub interests: Interests,
     pub recorder: Recorder,
+    pub proposer: Proposer,
+    /// See [`crate::emitters::Emitters::lock_unparking`].
+    pub unparking: Arc<Mutex<()>>,
     pub metrics: SubscriptionMetrics,
     /// The memory pressure of this node.
     pub memory: watch::Receiver<Pressure>,
@@ -92,7 +98,9 @@ pub struct Emitter {
     leaving: Vec<ConsumerChannel>,
     acked: Vec<oneshot::Sender<Result<(), Interrupted>>>,
     orders: mpsc::Receiver<Order>,
+    own_orders: mpsc::WeakSender<Order>,
     reporting: Reporting,
+    releases: Releases,
     /// See [`EmitterHandle::is_writing`].
     writes: watch::Sender<()>,
     started: Instant,
@@ -136,7 +144,9 @@ impl Emitter {
             leaving: Vec::new(),
             acked: Vec::new(),
             orders,
+            own_orders: handle.orders.downgrade(),
             reporting,
+            releases: Releases::new(),
             writes: handle.writes.clone(),
             started: Instant::now(),
             idle: IdleTimeout::default(),
@@ -197,6 +207,7 @@ impl Emitter {
                 Ok(read) => read,
                 Err(end) => return end,
             };
+            self.begin_release();
             self.send_deliveries();
             self.begin_report();
             self.update_metrics();
@@ -248,8 +259,8 @@ impl Emitter {
             return Ok(false);
         }
         let free_slots = self.dispatch.free_slots();
-        let events_max =
-            if self.reads_when_full() { limits::READ_PAGE_EVENTS_MAX } else { free_slots };
+        let is_beyond_buffer = free_slots == 0 || self.reads_when_full();
+        let events_max = if is_beyond_buffer { limits::READ_PAGE_EVENTS_MAX } else { free_slots };
         let events_max = events_max.min(limits::READ_PAGE_EVENTS_MAX);
         let bytes_max = limits::READ_PAGE_BYTES_MAX;
         let page = if self.source.is_in_memory(&self.context.reader)
@@ -328,16 +339,19 @@ impl Emitter {
 
     /// Whether the number of held keys has reached its limit. Reading continues once some of them are released.
     fn holds_too_many_keys(&self) -> bool {
-        self.dispatch.held_keys() >= limits::SUBSCRIPTION_HELD_KEYS_MAX
+        self.dispatch.settings().hold_key
+            && self.dispatch.held_keys().len() >= limits::SUBSCRIPTION_HELD_KEYS_MAX
     }
 
     /// Whether more events may be read: there is a consumer, and no limit of the buffer is reached.
     fn may_read_more(&self) -> bool {
         !self.channels.is_empty()
             && !self.holds_too_many_keys()
-            && (self.reads_when_full() || self.dispatch.free_slots() > 0)
+            && (self.reads_when_full()
+                || self.dispatch.free_slots() > 0
+                || self.dispatch.seeks_other_keys())
             && self.dispatch.weight() < limits::SUBSCRIPTION_BYTES_MAX
-            && self.dispatch.unreported_parked() < limits::SUBSCRIPTION_UNREPORTED_MAX
+            && self.dispatch.unreported_parked().len() < limits::SUBSCRIPTION_UNREPORTED_MAX
     }
 
     /// Sends the next deliveries to the consumers in batches, and then that the subscription has caught up.
@@ -361,7 +375,7 @@ impl Emitter {
                 self.send(to, Sent::Deliveries(batch.deliveries));
             }
         }
-        if self.caught_up && self.dispatch.buffered() == 0 {
+        if self.caught_up && self.dispatch.buffered() == 0 && self.releases.is_complete() {
             let position = self.source.next_position();
             for channel in self.channels.values_mut().filter(|channel| !channel.caught_up_sent) {
                 channel.caught_up_sent = true;
@@ -416,8 +430,10 @@ impl Emitter {
 
     /// Whether there has been no consumer for [`limits::SUBSCRIPTION_IDLE`], and all progress is written.
     fn is_idle(&mut self) -> bool {
-        let is_used =
-            !self.channels.is_empty() || !self.leaving.is_empty() || !self.acked.is_empty();
+        let is_used = !self.channels.is_empty()
+            || !self.leaving.is_empty()
+            || !self.acked.is_empty()
+            || self.releases.is_planning();
         let now = Instant::now();
         self.idle.set_used(is_used, now);
         self.idle.ends_at(self.has_unreported()).is_some_and(|at| at <= now)

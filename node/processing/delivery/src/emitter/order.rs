@@ -9,6 +9,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 
 use super::EmitterError;
 use crate::dispatch::{ConsumerId, Delivery, Demand};
+use crate::replay::ReplayPlan;
 
 /// An order to an emitter.
 #[derive(Debug)]
@@ -39,6 +40,8 @@ pub enum Order {
     },
     /// The replicated state of the subscription changed.
     Refresh,
+    /// The emitter's own release of held events has ended. `None`: it has failed.
+    Released(Option<Box<ReplayPlan>>),
     Health(oneshot::Sender<Running>),
 }
 
@@ -124,6 +127,8 @@ pub struct Running {
     pub reader_problem: Option<v1::ReaderProblem>,
     pub failing: Option<v1::FailingEvent>,
     pub failing_events: u64,
+    /// Why the service behind the consumers is unavailable.
+    pub outage: Option<String>,
     /// The longest time since the first failure of such an event.
     pub failing_ms: u64,
     pub progress: reckon_engine::engine::Progress,
@@ -132,7 +137,7 @@ pub struct Running {
 /// Handle to an emitter. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct EmitterHandle {
-    orders: mpsc::Sender<Order>,
+    pub(super) orders: mpsc::Sender<Order>,
     /// The write of each report has a receiver of this channel.
     pub(super) writes: watch::Sender<()>,
 }

@@ -9,7 +9,7 @@ use reckon_raft::proposer::ProposeError;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::{Emitter, End};
+use super::{Emitter, End, Releases};
 use crate::dispatch::{Dispatch, Key, ParkedEvent, Reported};
 
 /// The report that is being written, and the result of the one before.
@@ -58,20 +58,29 @@ impl Reporting {
         })
     }
 
+    /// The parked events of the report in progress.
+    pub fn parked(&self) -> &[ParkedEvent<RecordedEvent>] {
+        self.in_progress.as_ref().map_or(&[], |it| &it.reported.parked)
+    }
+
     /// Sets the held keys to those of the replicated state, and of the report that may not be part of it yet.
     pub fn set_held(
         &self,
         dispatch: &mut Dispatch<RecordedEvent>,
         written: impl Iterator<Item = (Key, u64)>,
     ) {
-        let parked = self.in_progress.iter().flat_map(|it| &it.reported.parked);
+        let parked = self.parked().iter();
         let writing = parked.filter(|it| it.holds_key).map(|it| (Key::clone(&it.key), 1));
         dispatch.set_held(writing.chain(written));
     }
 
     /// Checks whether the report in progress has ended. If it failed, its content is returned to the dispatch. Returns
     /// whether a report was written.
-    fn collect_result(&mut self, dispatch: &mut Dispatch<RecordedEvent>) -> bool {
+    fn collect_result(
+        &mut self,
+        dispatch: &mut Dispatch<RecordedEvent>,
+        releases: &mut Releases,
+    ) -> bool {
         if self.ended.is_none()
             && let Some(InProgress { written, .. }) = &mut self.in_progress
         {
@@ -85,7 +94,10 @@ impl Reporting {
         let Some(InProgress { reported, .. }) = self.in_progress.take() else { return false };
         self.failed = ended.is_err();
         match ended {
-            Ok(()) => self.written = reported.progress,
+            Ok(()) => {
+                releases.note_report(&reported.parked);
+                self.written = reported.progress;
+            }
             // Writing the report again is safe, even if it was written and only the answer was lost.
             Err(error) => {
                 tracing::debug!(%error, "the progress of a subscription could not be written");
@@ -116,7 +128,10 @@ impl Emitter {
         if self.reporting.in_progress.is_some() || !self.needs_report() {
             return None;
         }
-        let urgent = !self.leaving.is_empty() || !self.acked.is_empty();
+        // Reading waits for the report of so many parked events.
+        let is_full =
+            self.dispatch.unreported_parked().len() >= limits::SUBSCRIPTION_UNREPORTED_MAX;
+        let urgent = is_full || !self.leaving.is_empty() || !self.acked.is_empty();
         let pause = match (self.reporting.failed, urgent) {
             (true, _) => REPORT_RETRY,
             (false, true) => Duration::ZERO,
@@ -165,7 +180,7 @@ impl Emitter {
     /// Handles the end of a report. A written report may release waiting consumers and callers, and changes which keys
     /// are held and which events are to be replayed.
     pub(super) async fn finish_report(&mut self) -> Result<(), End> {
-        if !self.reporting.collect_result(&mut self.dispatch) {
+        if !self.reporting.collect_result(&mut self.dispatch, &mut self.releases) {
             return Ok(());
         }
         let state = self.context.reader.subscription(&self.target.name);
@@ -219,7 +234,7 @@ mod tests {
 
     #[test]
     fn key_stays_held_during_its_report() {
-        let definition = v1::SubscriptionDefinition { hold_key: true, ..Default::default() };
+        let definition = v1::SubscriptionDefinition { hold_key: Some(true), ..Default::default() };
         let mut dispatch = Dispatch::new((&definition).into(), 0);
         let record = encode_record("a", &[EventDraft::new(Uuid::nil(), "T", b"")]).unwrap();
         let event = RecordedEvent::from_record(record, 0, 0, 0);
@@ -228,6 +243,6 @@ mod tests {
         let (reported, written) = (dispatch.report(), oneshot::channel().1);
         reporting.in_progress = Some(InProgress { reported, written });
         reporting.set_held(&mut dispatch, std::iter::empty());
-        assert_eq!(dispatch.held_keys(), 1);
+        assert_eq!(dispatch.held_keys().len(), 1);
     }
 }

@@ -58,6 +58,19 @@ const _: () = {
 /// once.
 pub const SUBSCRIPTION_HELD_KEYS_MAX: usize = 10_000;
 
+/// Parked events of a subscription that are replayed at the same time. Apply enforces the same number.
+pub const SUBSCRIPTION_REPLAYS_MAX: usize = 10_000;
+
+/// Bytes of replayed events after which no further held events are released. The rest of the buffer is for other keys.
+pub const SUBSCRIPTION_REPLAYS_BYTES: usize = SUBSCRIPTION_BYTES_MAX / 2;
+
+/// Time between a failed release of held events and the next attempt.
+pub const SUBSCRIPTION_RELEASE_RETRY: Duration = Duration::from_secs(1);
+
+/// If the buffer has at most this many keys and all wait for a service, their events may be the cause. The subscription
+/// then reads beyond its buffer to find other keys.
+pub const SUBSCRIPTION_SUSPECT_KEYS_MAX: usize = 64;
+
 /// An event is not parked before this many of its consumers were lost, even if the subscription allows fewer
 /// retries: connections can break for other reasons than the event.
 pub const SUBSCRIPTION_LOSSES_MIN: u32 = 3;

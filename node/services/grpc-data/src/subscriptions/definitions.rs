@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use prost::Message as _;
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_delivery::definition::Definition;
@@ -10,7 +9,8 @@ use reckon_delivery::emitter::Order;
 use reckon_delivery::source::{Source, Start};
 use reckon_engine::engine::holds::Claim;
 use reckon_engine::engine::{
-    FeatureLevel, Outcome, StateReader, SubscriptionCommand, SubscriptionState, SubscriptionTarget,
+    FeatureLevel, Outcome, Parked, StateReader, SubscriptionCommand, SubscriptionState,
+    SubscriptionTarget,
 };
 use reckon_requests::{admission, wire};
 use tonic::Status;
@@ -78,15 +78,17 @@ impl SubscriptionsService {
             |it: &v1::SubscriptionDefinition| leading.member.reader().subscription(&it.name);
         let existing = request.definition.as_ref().and_then(exists);
         let is_new = existing.is_none();
-        if request.keep_omitted_settings
-            && let Some((given, state)) = request.definition.as_mut().zip(existing)
-        {
-            given.inherit_omitted(wire::decode_definition(&state.definition)?);
+        let existing = existing.map(|it| wire::decode_definition(&it.definition)).transpose()?;
+        if let Some(given) = &mut request.definition {
+            given.fill_flags(existing.as_ref());
+            if let Some(existing) = existing.filter(|_| request.keep_omitted_settings) {
+                given.inherit_omitted(existing);
+            }
         }
         let definition = self.validate(request.definition, is_new).await?;
         check_level(&leading, &definition)?;
         let name = definition.name.clone();
-        let encoded = definition.encode_to_vec().into();
+        let encoded = wire::encode_definition(&definition);
         let start = start_of(&definition.start_from.unwrap_or_default());
         let (_, left_out, doubt) =
             if is_new { locate(&leading, definition, start).await? } else { Default::default() };
@@ -107,6 +109,8 @@ impl SubscriptionsService {
         loop {
             let found = find_by_name(&leading.member.reader(), &definition.name)?;
             let before = found.definition()?;
+            let mut definition = definition.clone();
+            definition.fill_flags(Some(&before));
             if let Some(field) = wire::unchangeable_difference(&before, &definition) {
                 return Err(Reason::SubscriptionExists.status(
                     format!(
@@ -119,7 +123,7 @@ impl SubscriptionsService {
             let command = SubscriptionCommand::Update {
                 target: found.target(),
                 revision: expected.unwrap_or(found.state.revision),
-                definition: definition.encode_to_vec().into(),
+                definition: wire::encode_definition(&definition),
             };
             match self.change(&leading, &found.name, command).await {
                 // Another request has changed the subscription meanwhile: read it again and retry.
@@ -227,11 +231,29 @@ impl SubscriptionsService {
         let to = wire::start_from(request.to, message.selector.as_ref(), "to")?;
         let target = found.target();
         let (next_position, left_out, doubt) = locate(&leading, message, start_of(&to)).await?;
-        let command = SubscriptionCommand::Reset { target, next_position };
-        let (state, _) = changed_state(self.change(&leading, &found.name, command).await?)?;
+        let state = self.move_checkpoint(&leading, target, next_position).await?;
         let subscription = Some(self.describe(&found.name, &state).await?);
         let has_reader = self.emitters(&leading.member).has_reader(&state).await;
         Ok(v1::ResetSubscriptionResponse { subscription, left_out, doubt, has_reader })
+    }
+
+    /// The subscription reads the events from the new checkpoint on again, so their parked entries must not hold keys.
+    async fn move_checkpoint(
+        &self,
+        leading: &Leading,
+        target: SubscriptionTarget,
+        next_position: u64,
+    ) -> Result<Arc<SubscriptionState>, Status> {
+        let _exclusive = self.lock_unparking(leading).await?;
+        let before = find_by_name(&leading.member.reader(), &target.name)?;
+        let command = SubscriptionCommand::Reset { target, next_position };
+        let (state, _) = changed_state(self.change(leading, &before.name, command).await?)?;
+        if before.state.held.is_empty() {
+            return Ok(state);
+        }
+        let is_read_again = |it: &Parked| it.holds_key && it.position >= next_position;
+        self.discard(leading, &before, &is_read_again).await?;
+        Ok(find_by_name(&leading.member.reader(), &before.name)?.state)
     }
 
     /// Validates a definition and fills in all defaults.

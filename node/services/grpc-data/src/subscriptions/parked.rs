@@ -4,12 +4,18 @@
 //! discarded.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
-use reckon_delivery::source::Source;
-use reckon_engine::engine::{JournalEntry, Outcome, SubscriptionCommand, Unpark, UnparkedEntry};
+use reckon_delivery::definition::Definition;
+use reckon_delivery::replay::{self, Overtaking, ReplayPlan, Requested};
+use reckon_engine::engine::{
+    JournalEntry, Outcome, Parked, SubscriptionCommand, Unpark, UnparkedEntry,
+};
+use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::{admission, wire};
+use tokio::sync::MutexGuard;
 use tonic::Status;
 
 use super::SubscriptionsService;
@@ -47,10 +53,20 @@ impl SubscriptionsService {
         leading: Leading,
         request: v1::ReplayParkedRequest,
     ) -> Result<v1::ReplayParkedResponse, Status> {
-        let positions = (!request.positions.is_empty()).then_some(request.positions);
-        let found = find(&leading.member.reader(), request.subscription.as_ref())?;
-        let (unparked, removed) = self.unpark(&leading, &found, positions, true).await?;
-        Ok(v1::ReplayParkedResponse { replayed: unparked - removed, removed })
+        let requested = if request.positions.is_empty() {
+            Requested::All
+        } else {
+            Requested::Positions(request.positions.into_iter().collect())
+        };
+        let _exclusive = self.lock_unparking(&leading).await?;
+        let plan = self.replay(&leading, request.subscription.as_ref(), requested).await?;
+        if plan.deferred > 0 {
+            return Err(too_many_replays(&plan));
+        }
+        Ok(v1::ReplayParkedResponse {
+            replayed: plan.requested - plan.removed,
+            removed: plan.removed,
+        })
     }
 
     pub(super) async fn discard_parked_here(
@@ -64,69 +80,120 @@ impl SubscriptionsService {
                 [("field", "positions"), ("value", "")],
             ));
         }
-        let positions = (!request.all).then_some(request.positions);
+        let positions: BTreeSet<u64> = request.positions.into_iter().collect();
+        let _exclusive = self.lock_unparking(&leading).await?;
         let found = find(&leading.member.reader(), request.subscription.as_ref())?;
-        let (discarded, _) = self.unpark(&leading, &found, positions, false).await?;
+        let is_chosen = |it: &Parked| request.all || positions.contains(&it.position);
+        let discarded = self.discard(&leading, &found, &is_chosen).await?;
+        if !request.all && !found.state.held.is_empty() {
+            self.replay(&leading, request.subscription.as_ref(), Requested::NONE).await?;
+        }
         Ok(v1::DiscardParkedResponse { discarded })
     }
 
-    /// Replays or discards parked events in pages. `None`: all events that are parked when this begins. Returns their
-    /// number, and for a replay how many of them were removed from their streams.
+    pub(super) async fn lock_unparking(
+        &self,
+        leading: &Leading,
+    ) -> Result<MutexGuard<'_, ()>, Status> {
+        let locking = self.emitters(&leading.member).lock_unparking();
+        let locked = tokio::time::timeout_at(leading.deadline, locking).await;
+        locked.map_err(|_elapsed| deadline_exceeded())
+    }
+
+    /// Discards the chosen ones of the events that are parked in `found`, and returns their number. Held events come
+    /// first: if the call ends early, they are not released.
+    pub(super) async fn discard(
+        &self,
+        leading: &Leading,
+        found: &FoundSubscription,
+        is_chosen: &(dyn Fn(&Parked) -> bool + Sync),
+    ) -> Result<u64, Status> {
+        let mut discarded = 0;
+        for is_held in [true, false] {
+            let mut from = (!is_held || !found.state.held.is_empty()).then_some(0);
+            while let Some(at) = from {
+                let page_size = limits::SUBSCRIPTIONS_PAGE_MAX as usize;
+                let mut page = entries(leading, found, at, page_size).await?;
+                from = page.last().and_then(|last| found.state.parked.first_from(last.version + 1));
+                page.retain(|it| replay::is_held(&it.parked) == is_held && is_chosen(&it.parked));
+                let entries = page.into_iter().map(unparked_entry).collect();
+                discarded += self.unpark(leading, found, entries, false).await?;
+            }
+        }
+        Ok(discarded)
+    }
+
+    /// Replays the requested events, and the first held events that can follow. The emitter releases the rest.
+    async fn replay(
+        &self,
+        leading: &Leading,
+        subscription: Option<&v1::SubscriptionRef>,
+        requested: Requested,
+    ) -> Result<ReplayPlan, Status> {
+        let found = find(&leading.member.reader(), subscription)?;
+        let state = Arc::clone(&found.state);
+        let planning = admission::read_state(&leading.member, leading.deadline, move |reader| {
+            match Definition::of(&state) {
+                Ok(definition) => replay::plan(reader, &definition, &state, &requested).map(Ok),
+                Err(error) => Ok(Err(Reason::Internal.plain(error.to_string()))),
+            }
+        });
+        let mut plan = planning.await.flatten()?;
+        if let Some(Overtaking { position, failed_position }) = plan.overtaking {
+            return Err(Reason::InvalidArgument.status(
+                format!(
+                    "positions has {position}, which would overtake the parked event of its key at position \
+                     {failed_position}; replay or discard that event, and the later ones follow"
+                ),
+                [("field", "positions".to_owned()), ("value", position.to_string())],
+            ));
+        }
+        self.unpark(leading, &found, std::mem::take(&mut plan.entries), true).await?;
+        Ok(plan)
+    }
+
+    /// Replays or discards parked events with one command, and returns their number.
     async fn unpark(
         &self,
         leading: &Leading,
         found: &FoundSubscription,
-        positions: Option<Vec<u64>>,
+        entries: Vec<UnparkedEntry>,
         replay: bool,
-    ) -> Result<(u64, u64), Status> {
-        let wanted: Option<BTreeSet<u64>> = positions.map(|all| all.into_iter().collect());
-        let (mut unparked, mut removed) = (0, 0);
-        let mut from = Some(0);
-        while let Some(at) = from {
-            let page = entries(leading, found, at, limits::SUBSCRIPTIONS_PAGE_MAX as usize).await?;
-            from = page.last().and_then(|last| found.state.parked.first_from(last.version + 1));
-            let chosen = page
-                .into_iter()
-                .filter(|it| wanted.as_ref().is_none_or(|all| all.contains(&it.parked.position)));
-            let entries: Vec<_> = chosen
-                .map(|it| UnparkedEntry {
-                    journal_version: it.version,
-                    position: it.parked.position,
-                    held_key: it.parked.holds_key.then_some(it.parked.key),
-                })
-                .collect();
-            if entries.is_empty() {
-                continue;
-            }
-            let positions: Vec<_> = entries.iter().map(|entry| entry.position).collect();
-            let asked = entries.len() as u64;
-            let unpark = Unpark { target: found.target(), replay, entries };
-            match self.change(leading, &found.name, SubscriptionCommand::Unpark(unpark)).await? {
-                Outcome::Unparked { events } => {
-                    unparked += events;
-                    if replay {
-                        removed += count_removed(leading, positions, events).await?;
-                    }
-                    // The maximum number of concurrent replays is reached.
-                    if replay && events < asked {
-                        break;
-                    }
-                }
-                _ => return Err(wire::outcome_mismatch()),
-            }
+    ) -> Result<u64, Status> {
+        if entries.is_empty() {
+            return Ok(0);
         }
-        Ok((unparked, removed))
+        let unpark = Unpark { target: found.target(), replay, entries };
+        match self.change(leading, &found.name, SubscriptionCommand::Unpark(unpark)).await? {
+            Outcome::Unparked { events } => Ok(events),
+            _ => Err(wire::outcome_mismatch()),
+        }
     }
 }
 
-/// Counts the removed events among the first ones at these positions.
-async fn count_removed(leading: &Leading, positions: Vec<u64>, first: u64) -> Result<u64, Status> {
-    admission::read_state(&leading.member, leading.deadline, move |reader| {
-        let reader = reader.without_decryption();
-        let events = positions.iter().take(first as usize).map(|at| Source::event_at(&reader, *at));
-        events.map(|event| Ok(u64::from(event?.is_none()))).sum()
-    })
-    .await
+fn too_many_replays(plan: &ReplayPlan) -> Status {
+    let ReplayPlan { requested, deferred, .. } = plan;
+    let maximum = limits::SUBSCRIPTION_REPLAYS_MAX;
+    Reason::LimitExceeded.status(
+        format!(
+            "{deferred} of {requested} events stay parked, because at most {maximum} are replayed at a time; repeat the \
+             call when the others are settled"
+        ),
+        [
+            ("field", "positions".to_owned()),
+            ("limit", "subscription_replays_max".to_owned()),
+            ("value", requested.to_string()),
+            ("maximum", maximum.to_string()),
+        ],
+    )
+}
+
+fn unparked_entry(entry: JournalEntry) -> UnparkedEntry {
+    UnparkedEntry {
+        journal_version: entry.version,
+        position: entry.parked.position,
+        held_key: entry.parked.holds_key.then_some(entry.parked.key),
+    }
 }
 
 /// Returns the parked events from a version of the subscription's journal on.

@@ -261,7 +261,7 @@ impl Attachment {
                 settle.retry.extend(ids.map(|id| v1::Retry {
                     id,
                     reason: reason(),
-                    after_ms: None,
+                    ..v1::Retry::default()
                 }));
             }
         }

@@ -178,6 +178,7 @@ impl Group {
             max_retries: Some(u32::try_from(self.max_retry_count).unwrap_or(0)),
             max_in_flight: limits::KURRENTDB_PENDING_MAX,
             buffer_size: self.live_buffer_size.max(1).cast_unsigned(),
+            hold_key: Some(false),
             kurrentdb: serde_json::to_string(self).expect("a group has only texts and numbers"),
             ..v1::SubscriptionDefinition::default()
         };

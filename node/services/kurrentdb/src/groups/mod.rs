@@ -223,14 +223,11 @@ impl Store {
             return Ok(api::Empty {});
         }
         let request = v1::ReplayParkedRequest { subscription: name.reference(), positions };
-        let answer = name.explain(self.subscriptions.replay_parked(Request::new(request)).await)?;
-        let unparked = answer.replayed + answer.removed;
-        if unparked < wanted as u64 {
-            let message = format!(
-                "only {unparked} of {wanted} parked events are replayed; repeat the call when they are settled"
-            );
-            return Err(Status::resource_exhausted(message));
+        match name.explain(self.subscriptions.replay_parked(Request::new(request)).await) {
+            Err(status) if Reason::of(&status) == Some(Reason::LimitExceeded) => {
+                Err(Status::resource_exhausted(status.message()))
+            }
+            answer => answer.map(|_| api::Empty {}),
         }
-        Ok(api::Empty {})
     }
 }

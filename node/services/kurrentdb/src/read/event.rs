@@ -57,7 +57,7 @@ impl Event {
                     position: stored.position,
                     event_type: event.event_type,
                     is_json: is_json(event.data_content_type) && !is_erased,
-                    epoch_us: stored.epoch_us,
+                    epoch_us: stored.shown_epoch_us(),
                     metadata: event.metadata,
                     data: if is_erased { &[] } else { event.data },
                 }

@@ -114,7 +114,12 @@ pub(super) async fn open(
     if subscription.is_resumed {
         let request = subscription.to_request(v1::read_from::Kind::At(from));
         let skips = Arc::clone(&subscription.skips);
-        task::spawn(async move { skips.check_start(request).await });
+        let checking = async move { skips.check_start(request).await };
+        if matches!(subscription.cursor.selection.source, Source::All(_)) {
+            Box::pin(checking).await?;
+        } else {
+            task::spawn(checking.map(drop));
+        }
     }
     let text = (store.admission.node().environment().new_id)().to_string();
     let mut first = PageBuilder::default();
@@ -177,7 +182,7 @@ impl Subscription {
         let Some(follower) = &mut self.follower else {
             let batch = self.cursor.next().await?;
             if let Some(batch) = batch.as_ref().filter(|_| self.is_resumed) {
-                self.skips.check_batch(&batch.notes).await;
+                self.skips.check_batch(&batch.notes).await?;
             }
             match batch {
                 Some(ReadBatch {
@@ -211,7 +216,7 @@ impl Subscription {
             .message
         {
             Some(Message::Events(batch)) => {
-                self.skips.check_batch(&batch).await;
+                self.skips.check_batch(&batch).await?;
                 let events: Vec<_> = batch.events.into_iter().map(Event::from).collect();
                 self.unsent = events.into_iter();
             }

@@ -44,7 +44,7 @@ fn settings_table() -> String {
             Field::Text { bytes_max, .. } => {
                 (String::new(), format!("{} bytes", number(*bytes_max as u64)))
             }
-            Field::Flag(_) => ("false".to_owned(), String::new()),
+            Field::Flag { default, .. } => (default.to_string(), String::new()),
         };
         writeln!(table, "| `{}` | {default} | {limits} | {} |", setting.name, setting.help)
             .expect("a string takes all text");
@@ -114,7 +114,7 @@ fn only_fields_that_select_events_cannot_change() {
     let before = given();
     let part = Some(v1::Partition { index: 0, count: 2 });
     for (after, field) in [
-        (v1::SubscriptionDefinition { pool_size: 3, hold_key: true, ..given() }, None),
+        (v1::SubscriptionDefinition { pool_size: 3, hold_key: Some(true), ..given() }, None),
         (v1::SubscriptionDefinition { partition: part, ..given() }, Some("partition")),
         (
             v1::SubscriptionDefinition { key_expression: "event.actor_id".into(), ..given() },

@@ -304,6 +304,7 @@ fn with_settings(
     for setting in settings {
         match setting.split_once('=').unwrap() {
             ("maxRetries", count) => definition.max_retries = Some(count.parse().unwrap()),
+            ("holdKey", flag) => definition.hold_key = Some(flag.parse().unwrap()),
             ("ackTimeoutMs", ms) => definition.ack_timeout_ms = ms.parse().unwrap(),
             ("retryBackoffMsMin", ms) => definition.retry_backoff_ms_min = ms.parse().unwrap(),
             ("retryBackoffMsMax", ms) => definition.retry_backoff_ms_max = ms.parse().unwrap(),

@@ -198,7 +198,8 @@ impl Window {
         }
         let renewed = lane.renewed;
         lane.renew(&self.terms, now);
-        let is_retry = matches!(settlement, Settlement::Retry { .. });
+        let is_retry =
+            matches!(settlement, Settlement::Retry { .. } | Settlement::Unavailable { .. });
         let is_park = matches!(settlement, Settlement::Park { .. });
         if lane.running.len() > 1 && lane.lease != Lease::Valid {
             self.hand_back();

@@ -47,7 +47,7 @@ impl Terms {
             tick: (wait_max / 2).min(TICK_MAX),
             prefetch_max: if prefetches { share.saturating_sub(handling.concurrency) } else { 0 },
             key_window: choose_key_window(definition, handling),
-            holds_keys: definition.hold_key,
+            holds_keys: definition.hold_key(),
             pool_size: definition.pool_size,
         }
     }

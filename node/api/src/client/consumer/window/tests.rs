@@ -219,7 +219,7 @@ fn set(definition: &mut v1::SubscriptionDefinition, setting: &str, value: &str) 
         "poolSize" => definition.pool_size = value.parse().unwrap(),
         "maxInFlight" => definition.max_in_flight = value.parse().unwrap(),
         "bufferSize" => definition.buffer_size = value.parse().unwrap(),
-        "holdKey" => definition.hold_key = value.parse().unwrap(),
+        "holdKey" => definition.hold_key = Some(value.parse().unwrap()),
         _ => panic!("unknown setting {setting}"),
     }
 }

@@ -66,6 +66,7 @@ class SubscriptionOperations:
 
         `settings` are fields of `SubscriptionDefinition`, such as `pool_size` or `max_retries`. The result has
         `created`, and `left_out` if events from the start on are removed. That is also logged as a warning.
+        The later events of a key wait behind its parked event, unless `hold_key` is False.
         An existing subscription keeps the settings that the call omits. Other differences raise `AlreadyExistsError`.
         """
         stream, event_type = check_optional_text("stream", stream), check_optional_text("event_type", event_type)
@@ -80,9 +81,8 @@ class SubscriptionOperations:
         definition = _define(settings, name=check_text("name", name), selector=selector, start_from=start_from)
         request = CreateSubscriptionRequest(definition=definition, keep_omitted_settings=True)
         answer = await self._caller.call(request, CreateSubscriptionResponse)
-        # The protocol cannot tell False and "" from an omitted setting.
-        cleared = [key for key in ("hold_key", "description") if settings.get(key) in (False, "")]
-        if any(getattr(answer.subscription.definition, key) for key in cleared):
+        # The protocol cannot tell "" from an omitted setting.
+        if settings.get("description") == "" and answer.subscription.definition.description:
             request.keep_omitted_settings = False
             answer = await self._caller.call(request, CreateSubscriptionResponse)
         _report_zeros(name, settings, answer.subscription.definition)

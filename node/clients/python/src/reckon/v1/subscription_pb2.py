@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from reckon.v1 import filter_pb2 as reckon_dot_v1_dot_filter__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1creckon/v1/subscription.proto\x12\treckon.v1\x1a\x16reckon/v1/filter.proto\"\xce\x01\n\x08Selector\x12\r\n\x03\x61ll\x18\x01 \x01(\x08H\x00\x12\x10\n\x06stream\x18\x02 \x01(\tH\x00\x12\x14\n\nevent_type\x18\x03 \x01(\tH\x00\x12\x30\n\revent_pattern\x18\x04 \x01(\x0b\x32\x17.reckon.v1.EventPatternH\x00\x12\x30\n\revent_payload\x18\x05 \x01(\x0b\x32\x17.reckon.v1.EventPayloadH\x00\x12\x1f\n\x04tags\x18\x06 \x01(\x0b\x32\x0f.reckon.v1.TagsH\x00\x42\x06\n\x04kind\":\n\x0c\x45ventPattern\x12\x10\n\x06stream\x18\x01 \x01(\tH\x00\x12\x10\n\x06\x66ields\x18\x02 \x01(\tH\x00\x42\x06\n\x04kind\"S\n\x0c\x45ventPayload\x12/\n\nconditions\x18\x01 \x03(\x0b\x32\x1b.reckon.v1.PayloadCondition\x12\x12\n\nexpression\x18\x02 \x01(\t\"^\n\x10PayloadCondition\x12\r\n\x05\x66ield\x18\x01 \x01(\t\x12,\n\x08operator\x18\x02 \x01(\x0e\x32\x1a.reckon.v1.PayloadOperator\x12\r\n\x05value\x18\x03 \x01(\t\"\xa9\x04\n\x16SubscriptionDefinition\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04type\x18\x02 \x01(\t\x12%\n\x08selector\x18\x03 \x01(\x0b\x32\x13.reckon.v1.Selector\x12(\n\nstart_from\x18\x04 \x01(\x0b\x32\x14.reckon.v1.StartFrom\x12\x11\n\tpool_size\x18\x05 \x01(\r\x12\x16\n\x0ekey_expression\x18\x06 \x01(\t\x12\'\n\tpartition\x18\x07 \x01(\x0b\x32\x14.reckon.v1.Partition\x12\x16\n\x0e\x61\x63k_timeout_ms\x18\x08 \x01(\x04\x12\x18\n\x0bmax_retries\x18\t \x01(\rH\x00\x88\x01\x01\x12\x1c\n\x14retry_backoff_ms_min\x18\n \x01(\x04\x12\x1c\n\x14retry_backoff_ms_max\x18\x0b \x01(\x04\x12\x15\n\rmax_in_flight\x18\x0c \x01(\r\x12\x13\n\x0b\x62uffer_size\x18\r \x01(\r\x12+\n\x08strategy\x18\x0e \x01(\x0e\x32\x19.reckon.v1.BufferStrategy\x12\x1e\n\x16\x62uffer_warning_percent\x18\x0f \x01(\r\x12\x10\n\x08hold_key\x18\x10 \x01(\x08\x12\x1d\n\x04sink\x18\x11 \x01(\x0b\x32\x0f.reckon.v1.Sink\x12\x13\n\x0b\x64\x65scription\x18\x12 \x01(\t\x12\x11\n\tkurrentdb\x18\x13 \x01(\tB\x0e\n\x0c_max_retries\"q\n\tStartFrom\x12\x13\n\tbeginning\x18\x01 \x01(\x08H\x00\x12\r\n\x03\x65nd\x18\x02 \x01(\x08H\x00\x12\x12\n\x08position\x18\x03 \x01(\x04H\x00\x12\x11\n\x07time_us\x18\x04 \x01(\x04H\x00\x12\x11\n\x07version\x18\x05 \x01(\x04H\x00\x42\x06\n\x04kind\"\xd1\x01\n\x04Sink\x12\x0b\n\x03url\x18\x01 \x01(\t\x12!\n\x04mode\x18\x02 \x01(\x0e\x32\x13.reckon.v1.SinkMode\x12\x11\n\tbatch_max\x18\x03 \x01(\r\x12\x12\n\ntimeout_ms\x18\x04 \x01(\x04\x12\x13\n\x0b\x63oncurrency\x18\x05 \x01(\r\x12-\n\x07headers\x18\x06 \x03(\x0b\x32\x1c.reckon.v1.Sink.HeadersEntry\x1a.\n\x0cHeadersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01*\xe4\x01\n\x0fPayloadOperator\x12 \n\x1cPAYLOAD_OPERATOR_UNSPECIFIED\x10\x00\x12\x17\n\x13PAYLOAD_OPERATOR_EQ\x10\x01\x12\x17\n\x13PAYLOAD_OPERATOR_NE\x10\x02\x12\x17\n\x13PAYLOAD_OPERATOR_GT\x10\x03\x12\x18\n\x14PAYLOAD_OPERATOR_GTE\x10\x04\x12\x17\n\x13PAYLOAD_OPERATOR_LT\x10\x05\x12\x18\n\x14PAYLOAD_OPERATOR_LTE\x10\x06\x12\x17\n\x13PAYLOAD_OPERATOR_IN\x10\x07*\xa9\x01\n\x0e\x42ufferStrategy\x12\x1f\n\x1b\x42UFFER_STRATEGY_UNSPECIFIED\x10\x00\x12\x19\n\x15\x42UFFER_STRATEGY_BLOCK\x10\x01\x12\x1f\n\x1b\x42UFFER_STRATEGY_DROP_OLDEST\x10\x02\x12\x1f\n\x1b\x42UFFER_STRATEGY_DROP_NEWEST\x10\x03\x12\x19\n\x15\x42UFFER_STRATEGY_ERROR\x10\x04*U\n\x08SinkMode\x12\x19\n\x15SINK_MODE_UNSPECIFIED\x10\x00\x12\x14\n\x10SINK_MODE_BINARY\x10\x01\x12\x18\n\x14SINK_MODE_STRUCTURED\x10\x02\x42\x43\n\rdev.reckon.v1B\x11SubscriptionProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1creckon/v1/subscription.proto\x12\treckon.v1\x1a\x16reckon/v1/filter.proto\"\xce\x01\n\x08Selector\x12\r\n\x03\x61ll\x18\x01 \x01(\x08H\x00\x12\x10\n\x06stream\x18\x02 \x01(\tH\x00\x12\x14\n\nevent_type\x18\x03 \x01(\tH\x00\x12\x30\n\revent_pattern\x18\x04 \x01(\x0b\x32\x17.reckon.v1.EventPatternH\x00\x12\x30\n\revent_payload\x18\x05 \x01(\x0b\x32\x17.reckon.v1.EventPayloadH\x00\x12\x1f\n\x04tags\x18\x06 \x01(\x0b\x32\x0f.reckon.v1.TagsH\x00\x42\x06\n\x04kind\":\n\x0c\x45ventPattern\x12\x10\n\x06stream\x18\x01 \x01(\tH\x00\x12\x10\n\x06\x66ields\x18\x02 \x01(\tH\x00\x42\x06\n\x04kind\"S\n\x0c\x45ventPayload\x12/\n\nconditions\x18\x01 \x03(\x0b\x32\x1b.reckon.v1.PayloadCondition\x12\x12\n\nexpression\x18\x02 \x01(\t\"^\n\x10PayloadCondition\x12\r\n\x05\x66ield\x18\x01 \x01(\t\x12,\n\x08operator\x18\x02 \x01(\x0e\x32\x1a.reckon.v1.PayloadOperator\x12\r\n\x05value\x18\x03 \x01(\t\"\xbb\x04\n\x16SubscriptionDefinition\x12\x0c\n\x04name\x18\x01 \x01(\t\x12\x0c\n\x04type\x18\x02 \x01(\t\x12%\n\x08selector\x18\x03 \x01(\x0b\x32\x13.reckon.v1.Selector\x12(\n\nstart_from\x18\x04 \x01(\x0b\x32\x14.reckon.v1.StartFrom\x12\x11\n\tpool_size\x18\x05 \x01(\r\x12\x16\n\x0ekey_expression\x18\x06 \x01(\t\x12\'\n\tpartition\x18\x07 \x01(\x0b\x32\x14.reckon.v1.Partition\x12\x16\n\x0e\x61\x63k_timeout_ms\x18\x08 \x01(\x04\x12\x18\n\x0bmax_retries\x18\t \x01(\rH\x00\x88\x01\x01\x12\x1c\n\x14retry_backoff_ms_min\x18\n \x01(\x04\x12\x1c\n\x14retry_backoff_ms_max\x18\x0b \x01(\x04\x12\x15\n\rmax_in_flight\x18\x0c \x01(\r\x12\x13\n\x0b\x62uffer_size\x18\r \x01(\r\x12+\n\x08strategy\x18\x0e \x01(\x0e\x32\x19.reckon.v1.BufferStrategy\x12\x1e\n\x16\x62uffer_warning_percent\x18\x0f \x01(\r\x12\x15\n\x08hold_key\x18\x10 \x01(\x08H\x01\x88\x01\x01\x12\x1d\n\x04sink\x18\x11 \x01(\x0b\x32\x0f.reckon.v1.Sink\x12\x13\n\x0b\x64\x65scription\x18\x12 \x01(\t\x12\x11\n\tkurrentdb\x18\x13 \x01(\tB\x0e\n\x0c_max_retriesB\x0b\n\t_hold_key\"q\n\tStartFrom\x12\x13\n\tbeginning\x18\x01 \x01(\x08H\x00\x12\r\n\x03\x65nd\x18\x02 \x01(\x08H\x00\x12\x12\n\x08position\x18\x03 \x01(\x04H\x00\x12\x11\n\x07time_us\x18\x04 \x01(\x04H\x00\x12\x11\n\x07version\x18\x05 \x01(\x04H\x00\x42\x06\n\x04kind\"\xd1\x01\n\x04Sink\x12\x0b\n\x03url\x18\x01 \x01(\t\x12!\n\x04mode\x18\x02 \x01(\x0e\x32\x13.reckon.v1.SinkMode\x12\x11\n\tbatch_max\x18\x03 \x01(\r\x12\x12\n\ntimeout_ms\x18\x04 \x01(\x04\x12\x13\n\x0b\x63oncurrency\x18\x05 \x01(\r\x12-\n\x07headers\x18\x06 \x03(\x0b\x32\x1c.reckon.v1.Sink.HeadersEntry\x1a.\n\x0cHeadersEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01*\xe4\x01\n\x0fPayloadOperator\x12 \n\x1cPAYLOAD_OPERATOR_UNSPECIFIED\x10\x00\x12\x17\n\x13PAYLOAD_OPERATOR_EQ\x10\x01\x12\x17\n\x13PAYLOAD_OPERATOR_NE\x10\x02\x12\x17\n\x13PAYLOAD_OPERATOR_GT\x10\x03\x12\x18\n\x14PAYLOAD_OPERATOR_GTE\x10\x04\x12\x17\n\x13PAYLOAD_OPERATOR_LT\x10\x05\x12\x18\n\x14PAYLOAD_OPERATOR_LTE\x10\x06\x12\x17\n\x13PAYLOAD_OPERATOR_IN\x10\x07*\xa9\x01\n\x0e\x42ufferStrategy\x12\x1f\n\x1b\x42UFFER_STRATEGY_UNSPECIFIED\x10\x00\x12\x19\n\x15\x42UFFER_STRATEGY_BLOCK\x10\x01\x12\x1f\n\x1b\x42UFFER_STRATEGY_DROP_OLDEST\x10\x02\x12\x1f\n\x1b\x42UFFER_STRATEGY_DROP_NEWEST\x10\x03\x12\x19\n\x15\x42UFFER_STRATEGY_ERROR\x10\x04*U\n\x08SinkMode\x12\x19\n\x15SINK_MODE_UNSPECIFIED\x10\x00\x12\x14\n\x10SINK_MODE_BINARY\x10\x01\x12\x18\n\x14SINK_MODE_STRUCTURED\x10\x02\x42\x43\n\rdev.reckon.v1B\x11SubscriptionProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -35,12 +35,12 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['DESCRIPTOR']._serialized_options = b'\n\rdev.reckon.v1B\021SubscriptionProtoP\001Z\035reckon.dev/reckon/v1;reckonv1'
   _globals['_SINK_HEADERSENTRY']._loaded_options = None
   _globals['_SINK_HEADERSENTRY']._serialized_options = b'8\001'
-  _globals['_PAYLOADOPERATOR']._serialized_start=1401
-  _globals['_PAYLOADOPERATOR']._serialized_end=1629
-  _globals['_BUFFERSTRATEGY']._serialized_start=1632
-  _globals['_BUFFERSTRATEGY']._serialized_end=1801
-  _globals['_SINKMODE']._serialized_start=1803
-  _globals['_SINKMODE']._serialized_end=1888
+  _globals['_PAYLOADOPERATOR']._serialized_start=1419
+  _globals['_PAYLOADOPERATOR']._serialized_end=1647
+  _globals['_BUFFERSTRATEGY']._serialized_start=1650
+  _globals['_BUFFERSTRATEGY']._serialized_end=1819
+  _globals['_SINKMODE']._serialized_start=1821
+  _globals['_SINKMODE']._serialized_end=1906
   _globals['_SELECTOR']._serialized_start=68
   _globals['_SELECTOR']._serialized_end=274
   _globals['_EVENTPATTERN']._serialized_start=276
@@ -50,11 +50,11 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_PAYLOADCONDITION']._serialized_start=421
   _globals['_PAYLOADCONDITION']._serialized_end=515
   _globals['_SUBSCRIPTIONDEFINITION']._serialized_start=518
-  _globals['_SUBSCRIPTIONDEFINITION']._serialized_end=1071
-  _globals['_STARTFROM']._serialized_start=1073
-  _globals['_STARTFROM']._serialized_end=1186
-  _globals['_SINK']._serialized_start=1189
-  _globals['_SINK']._serialized_end=1398
-  _globals['_SINK_HEADERSENTRY']._serialized_start=1352
-  _globals['_SINK_HEADERSENTRY']._serialized_end=1398
+  _globals['_SUBSCRIPTIONDEFINITION']._serialized_end=1089
+  _globals['_STARTFROM']._serialized_start=1091
+  _globals['_STARTFROM']._serialized_end=1204
+  _globals['_SINK']._serialized_start=1207
+  _globals['_SINK']._serialized_end=1416
+  _globals['_SINK_HEADERSENTRY']._serialized_start=1370
+  _globals['_SINK_HEADERSENTRY']._serialized_end=1416
 # @@protoc_insertion_point(module_scope)

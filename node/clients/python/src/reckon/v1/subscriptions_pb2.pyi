@@ -12,12 +12,21 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 
 DESCRIPTOR: _descriptor.FileDescriptor
 
+class Outage(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
+    __slots__ = ()
+    OUTAGE_UNSPECIFIED: _ClassVar[Outage]
+    OUTAGE_CERTAIN: _ClassVar[Outage]
+    OUTAGE_POSSIBLE: _ClassVar[Outage]
+
 class SubscriptionMode(int, metaclass=_enum_type_wrapper.EnumTypeWrapper):
     __slots__ = ()
     SUBSCRIPTION_MODE_UNSPECIFIED: _ClassVar[SubscriptionMode]
     SUBSCRIPTION_MODE_IDLE: _ClassVar[SubscriptionMode]
     SUBSCRIPTION_MODE_CATCHING_UP: _ClassVar[SubscriptionMode]
     SUBSCRIPTION_MODE_LIVE: _ClassVar[SubscriptionMode]
+OUTAGE_UNSPECIFIED: Outage
+OUTAGE_CERTAIN: Outage
+OUTAGE_POSSIBLE: Outage
 SUBSCRIPTION_MODE_UNSPECIFIED: SubscriptionMode
 SUBSCRIPTION_MODE_IDLE: SubscriptionMode
 SUBSCRIPTION_MODE_CATCHING_UP: SubscriptionMode
@@ -280,14 +289,16 @@ class Settle(_message.Message):
     def __init__(self, ack: _Optional[_Iterable[int]] = ..., ack_upto: _Optional[int] = ..., retry: _Optional[_Iterable[_Union[Retry, _Mapping]]] = ..., park: _Optional[_Iterable[_Union[Park, _Mapping]]] = ..., skip: _Optional[_Iterable[int]] = ..., rest_is_unhandled: _Optional[bool] = ..., extend: _Optional[_Iterable[int]] = ...) -> None: ...
 
 class Retry(_message.Message):
-    __slots__ = ("id", "reason", "after_ms")
+    __slots__ = ("id", "reason", "after_ms", "outage")
     ID_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     AFTER_MS_FIELD_NUMBER: _ClassVar[int]
+    OUTAGE_FIELD_NUMBER: _ClassVar[int]
     id: int
     reason: str
     after_ms: int
-    def __init__(self, id: _Optional[int] = ..., reason: _Optional[str] = ..., after_ms: _Optional[int] = ...) -> None: ...
+    outage: Outage
+    def __init__(self, id: _Optional[int] = ..., reason: _Optional[str] = ..., after_ms: _Optional[int] = ..., outage: _Optional[_Union[Outage, str]] = ...) -> None: ...
 
 class Park(_message.Message):
     __slots__ = ("id", "reason")

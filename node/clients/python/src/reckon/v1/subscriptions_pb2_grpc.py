@@ -168,7 +168,8 @@ class SubscriptionsServicer:
 
     def Reset(self, request, context):
         """Moves the checkpoint backward or forward. Pending deliveries become invalid, and their later acks are ignored.
-        Consumers stay connected. Parked events stay parked.
+        Consumers stay connected. Parked events stay parked, except those from the new checkpoint on that hold their keys:
+        they are delivered again at their places.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
@@ -205,14 +206,17 @@ class SubscriptionsServicer:
         raise NotImplementedError('Method not implemented!')
 
     def ReplayParked(self, request, context):
-        """Delivers parked events again, before the other events of their keys.
+        """Delivers parked events again, before the other events of their keys. The events that are held behind them follow in
+        order. Refused with INVALID_ARGUMENT if an event would overtake a parked one that holds its key. At most 10,000
+        events are replayed at a time: if further ones stay parked, the call fails with LIMIT_EXCEEDED, and can be repeated.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
         raise NotImplementedError('Method not implemented!')
 
     def DiscardParked(self, request, context):
-        """Removes events from the list of parked events. They are not delivered again.
+        """Removes events from the list of parked events. They are not delivered again. The events that are held behind them
+        follow in order.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
