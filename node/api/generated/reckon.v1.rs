@@ -16391,6 +16391,19 @@ pub struct ImportRequest {
     /// 2⁶⁴ − 1 gets the next version of its stream.
     #[prost(bool, tag = "4")]
     pub whole_streams: bool,
+    /// By stream, the id of the event that the source has before those of this request. If the store has that event, the
+    /// following ones cannot be among the removed events of the stream. At most 1,000 entries.
+    #[prost(btree_map = "string, string", tag = "5")]
+    pub preceding_event_ids: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        ::prost::alloc::string::String,
+    >,
+    /// Compares only with readable events, and so stores a removed event again.
+    #[prost(bool, tag = "6")]
+    pub accept_incomplete: bool,
+    /// Stores a new event although its stream has one that follows it in this request.
+    #[prost(bool, tag = "7")]
+    pub accept_out_of_order: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ImportResponse {
@@ -16403,6 +16416,9 @@ pub struct ImportResponse {
     /// The store had only events with preserved times. After this request without `preserve`, it accepts no more of them.
     #[prost(bool, tag = "3")]
     pub ended_preservation: bool,
+    /// The part of `skipped` that the store has removed since.
+    #[prost(uint64, tag = "4")]
+    pub removed: u64,
 }
 /// Generated client implementations.
 pub mod transfer_client {
@@ -16500,6 +16516,9 @@ pub mod transfer_client {
         /// Appends events in their order. Skips each event that is already stored, so a request can be repeated and may
         /// overlap earlier ones. An id that is stored with other content is refused with `EVENT_ID_REUSED`. A refused request
         /// stores no event.
+        ///
+        /// An event that its stream has had is skipped also after its removal. If the store cannot tell that any more, the request
+        /// is refused with `EVENTS_MISSING`.
         pub async fn import(
             &mut self,
             request: impl tonic::IntoRequest<super::ImportRequest>,
@@ -16533,6 +16552,9 @@ pub mod transfer_server {
         /// Appends events in their order. Skips each event that is already stored, so a request can be repeated and may
         /// overlap earlier ones. An id that is stored with other content is refused with `EVENT_ID_REUSED`. A refused request
         /// stores no event.
+        ///
+        /// An event that its stream has had is skipped also after its removal. If the store cannot tell that any more, the request
+        /// is refused with `EVENTS_MISSING`.
         async fn import(
             &self,
             request: tonic::Request<super::ImportRequest>,

@@ -11,6 +11,10 @@ use serde_json::value::RawValue;
 
 use crate::arguments::time::check_microseconds;
 
+/// The optional keys that each printed line has.
+pub const PRINTED_KEYS: [&str; 6] =
+    ["event_id", "version", "position", "data_content_type", "schema_version", "epoch_us"];
+
 /// One line of input. Printed lines are accepted.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -77,7 +81,7 @@ impl Line {
     /// Parses one line. The error is a message for the user.
     pub fn parse(line: &str) -> Result<Read, String> {
         let line: Self = serde_json::from_str(line).map_err(|error| error.to_string())?;
-        line.check_time()?;
+        line.check_times()?;
         if line.erased == Some(true) || line.encryption_key.is_some() {
             return Err("the event was encrypted or is erased: use `reckon import`".to_owned());
         }
@@ -152,18 +156,22 @@ impl Line {
         self.first_readable == Some(true)
     }
 
-    /// Refuses a time in seconds or milliseconds. Printed lines are not checked, because a stored event may have any
-    /// time.
-    fn check_time(&self) -> Result<(), String> {
-        if self.position.is_some() && self.epoch_us.is_some() {
-            return Ok(());
+    /// Refuses a time in another unit than microseconds. A line with all [`PRINTED_KEYS`] is not checked, because a
+    /// stored event may have any time.
+    pub fn check_times(&self) -> Result<(), String> {
+        let is_printed = self.event_id.is_some()
+            && !self.version.is_null()
+            && self.position.is_some()
+            && self.data_content_type.is_some()
+            && self.schema_version.is_some()
+            && self.epoch_us.is_some();
+        for (field, time) in [("occurred_at_us", self.occurred_at_us), ("epoch_us", self.epoch_us)]
+        {
+            if let Some(Ok(number)) = time.filter(|_| !is_printed).map(u64::try_from) {
+                check_microseconds(field, number)?;
+            }
         }
-        let field = if self.occurred_at_us.is_some() { "occurred_at_us" } else { "epoch_us" };
-        let time = self.occurred_at_us.or(self.epoch_us);
-        let Some(Ok(number)) = time.map(u64::try_from) else { return Ok(()) };
-        check_microseconds(field, number).map_err(|error| {
-            format!("{error}. A line with `position` and `epoch_us` may have any time")
-        })
+        Ok(())
     }
 }
 

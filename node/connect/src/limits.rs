@@ -136,3 +136,5 @@ pub const HOLES_MAX: usize = 20_000;
 /// The time between two lines of progress.
 pub const PROGRESS_INTERVAL_ON_TERMINAL: Duration = Duration::from_secs(2);
 pub const PROGRESS_INTERVAL_IN_LOG: Duration = Duration::from_secs(10);
+/// The rows in which a move looks for the numbers of large objects.
+pub const SAMPLED_ROWS: usize = 100;

@@ -12,6 +12,7 @@ use crate::row::Place;
 #[serde(rename_all = "snake_case")]
 pub enum Finding {
     EarlierTime,
+    UnsortedTime,
     FutureTime,
     MissingTime,
     GuessedTime,
@@ -35,10 +36,15 @@ pub enum Finding {
 }
 
 impl Finding {
-    const fn describe(self) -> &'static str {
+    /// `place` is that of an event with the finding.
+    const fn describe(self, place: Place) -> &'static str {
         match self {
             Self::EarlierTime => {
                 "the time is before that of an earlier event; the order stays, and occurred_at_us keeps the time"
+            }
+            Self::UnsortedTime => {
+                "the time is long before that of an earlier event, so reads by time would miss the event; sort the \
+                 source by time, or accept that with --redate"
             }
             Self::FutureTime => {
                 "the time is in the future; --skip-unstorable keeps it as occurred_at_us"
@@ -47,7 +53,8 @@ impl Finding {
                 "the time is missing; the event gets that of the one before it, and the tag imported_without_time"
             }
             Self::GuessedTime => {
-                "a change of the clocks has repeated or skipped the local time, so the stored time may be an hour late"
+                "a change of the clocks has repeated or skipped the local time, so the stored time may be an hour late; \
+                 give the offset in the query, or accept that with --redate"
             }
             Self::ForeignId => {
                 "the id is no UUID; the event gets its UUIDv5, and keeps the original as imported_id"
@@ -79,6 +86,10 @@ impl Finding {
             }
             Self::VersionGap => {
                 "the stream lacks versions before this one; --fill-gaps stores erased events in their place"
+            }
+            Self::VersionOrder if matches!(place, Place::Position(_)) => {
+                "the version is not above the one before it in its stream; if the positions do not follow the versions, \
+                 leave out `position` and do not use --fill-gaps; otherwise check that no two streams share a name"
             }
             Self::VersionOrder => {
                 "the version is not above the one before it in its stream; sort the source by version"
@@ -133,7 +144,10 @@ impl Findings {
                 _ if *events == 1 => format!(" at {first}"),
                 _ => format!(", first at {first}"),
             };
-            (*finding, format!("{}{example}: {}", count(*events, "event"), finding.describe()))
+            (
+                *finding,
+                format!("{}{example}: {}", count(*events, "event"), finding.describe(*first)),
+            )
         })
     }
 }

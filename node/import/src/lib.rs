@@ -17,13 +17,13 @@ mod timeline;
 
 pub use findings::{Finding, Findings};
 pub use loader::{
-    GAP_TYPE, ImportError, Loader, Mended, PLACEHOLDER_TYPE, Report, Rules, Stop, Versions,
-    fill_gap, gap_start,
+    GAP_TYPE, ImportError, Loader, Mended, PLACEHOLDER_TYPE, Report, Rules, SORT_HINT, Stop,
+    Versions, fill_gap, gap_start,
 };
 pub use references::take_references;
 pub use row::{Place, Row, RowTime};
 pub use survey::{Survey, Surveyed};
-pub use timeline::UNDATED_TAG;
+pub use timeline::{Timeline, UNDATED_TAG};
 
 /// A number with its noun, which has a plural with `s`.
 pub fn count(number: u64, noun: &str) -> String {

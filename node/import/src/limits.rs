@@ -19,6 +19,10 @@ pub const GAP_VERSIONS_MAX: u64 = 10_000_000;
 pub const OVERTAKING_POSITIONS_MAX: u64 = 10_000;
 /// How far the clock of a source may be ahead of that of the store.
 pub const CLOCK_ERROR_MAX: Duration = Duration::from_mins(1);
+/// How far the time of a line may be before that of an earlier one. More means that the file is not sorted by time.
+pub const FILE_STEP_BACK_MAX: Duration = Duration::from_mins(1);
+/// The same for a database. Its order is that of the writes, and a transaction may take long.
+pub const DATABASE_STEP_BACK_MAX: Duration = Duration::from_hours(1);
 /// The pause before an event is sent again whose time the store has not reached.
 pub const CLOCK_PAUSE: Duration = Duration::from_millis(200);
 

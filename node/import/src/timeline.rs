@@ -5,8 +5,8 @@ use std::time::{Duration, UNIX_EPOCH};
 use reckon_api::v1;
 
 use crate::findings::Finding;
-use crate::limits::CLOCK_ERROR_MAX;
-use crate::row::RowTime;
+use crate::limits::{CLOCK_ERROR_MAX, DATABASE_STEP_BACK_MAX, FILE_STEP_BACK_MAX};
+use crate::row::{Place, Row, RowTime};
 
 /// The tag of an event whose source has no time for it.
 pub const UNDATED_TAG: &str = "imported_without_time";
@@ -15,11 +15,17 @@ const TIME_TAG: &str = "imported_time_us:";
 
 /// The times of the events so far.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Timeline {
+pub struct Timeline {
     /// The time of the last event.
     latest_us: u64,
     /// The time for the first event, if it has none.
     first_us: Option<u64>,
+}
+
+impl Default for Timeline {
+    fn default() -> Self {
+        Self::new()
+    }
 }
 
 impl Timeline {
@@ -42,6 +48,21 @@ impl Timeline {
     pub fn is_future(time: RowTime, now: Duration) -> bool {
         let latest_us = (now + CLOCK_ERROR_MAX).as_micros() as i64;
         matches!(time, RowTime::At(time_us) if time_us > latest_us)
+    }
+
+    /// Whether the row would be recorded so long after its time that reads by time miss it.
+    pub fn is_unsorted(&self, row: &Row) -> bool {
+        let step_back_max = match row.place {
+            Place::Line(_) => FILE_STEP_BACK_MAX,
+            Place::Position(_) | Place::Revision(_) => DATABASE_STEP_BACK_MAX,
+        };
+        let earliest_us = self.latest_us.cast_signed() - step_back_max.as_micros() as i64;
+        matches!(row.time, RowTime::At(time_us) if time_us < earliest_us)
+    }
+
+    /// Continues after a row, as if it were stored.
+    pub fn pass(&mut self, row: &Row) {
+        self.date(&mut v1::Event::default(), row.time, now());
     }
 
     /// Sets the times of an event. An event from the future gets the latest time so far, because all later events would
@@ -115,6 +136,18 @@ mod tests {
     fn earlier_time_is_kept_beside_the_event() {
         let times = [At(-5), At(90), At(50), At(90)];
         check(Timeline::new(), &times, &[(1, Some(-5)), (90, None), (90, Some(50)), (90, None)]);
+    }
+
+    #[test]
+    fn file_may_step_back_less_than_table() {
+        let mut timeline = Timeline::new();
+        timeline.continue_after(7_200_000_000);
+        let is_unsorted = |back_s: i64, place| {
+            let row = Row { place, ..Row::numbered(1, "a", 0, (7_200 - back_s) * 1_000_000) };
+            timeline.is_unsorted(&row)
+        };
+        assert_eq!([60, 61].map(|it| is_unsorted(it, Place::Line(1))), [false, true]);
+        assert_eq!([3_600, 3_601].map(|it| is_unsorted(it, Place::Position(1))), [false, true]);
     }
 
     #[test]

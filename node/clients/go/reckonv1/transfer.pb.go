@@ -33,9 +33,16 @@ type ImportRequest struct {
 	AllowPlain bool `protobuf:"varint,3,opt,name=allow_plain,json=allowPlain,proto3" json:"allow_plain,omitempty"`
 	// Needs `preserve` and feature level 9. Refuses a stream that begins above version 0. An event with the `version`
 	// 2⁶⁴ − 1 gets the next version of its stream.
-	WholeStreams  bool `protobuf:"varint,4,opt,name=whole_streams,json=wholeStreams,proto3" json:"whole_streams,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WholeStreams bool `protobuf:"varint,4,opt,name=whole_streams,json=wholeStreams,proto3" json:"whole_streams,omitempty"`
+	// By stream, the id of the event that the source has before those of this request. If the store has that event, the
+	// following ones cannot be among the removed events of the stream. At most 1,000 entries.
+	PrecedingEventIds map[string]string `protobuf:"bytes,5,rep,name=preceding_event_ids,json=precedingEventIds,proto3" json:"preceding_event_ids,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// Compares only with readable events, and so stores a removed event again.
+	AcceptIncomplete bool `protobuf:"varint,6,opt,name=accept_incomplete,json=acceptIncomplete,proto3" json:"accept_incomplete,omitempty"`
+	// Stores a new event although its stream has one that follows it in this request.
+	AcceptOutOfOrder bool `protobuf:"varint,7,opt,name=accept_out_of_order,json=acceptOutOfOrder,proto3" json:"accept_out_of_order,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ImportRequest) Reset() {
@@ -96,6 +103,27 @@ func (x *ImportRequest) GetWholeStreams() bool {
 	return false
 }
 
+func (x *ImportRequest) GetPrecedingEventIds() map[string]string {
+	if x != nil {
+		return x.PrecedingEventIds
+	}
+	return nil
+}
+
+func (x *ImportRequest) GetAcceptIncomplete() bool {
+	if x != nil {
+		return x.AcceptIncomplete
+	}
+	return false
+}
+
+func (x *ImportRequest) GetAcceptOutOfOrder() bool {
+	if x != nil {
+		return x.AcceptOutOfOrder
+	}
+	return false
+}
+
 type ImportResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of events that this request has stored.
@@ -104,8 +132,10 @@ type ImportResponse struct {
 	Skipped uint64 `protobuf:"varint,2,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// The store had only events with preserved times. After this request without `preserve`, it accepts no more of them.
 	EndedPreservation bool `protobuf:"varint,3,opt,name=ended_preservation,json=endedPreservation,proto3" json:"ended_preservation,omitempty"`
-	unknownFields     protoimpl.UnknownFields
-	sizeCache         protoimpl.SizeCache
+	// The part of `skipped` that the store has removed since.
+	Removed       uint64 `protobuf:"varint,4,opt,name=removed,proto3" json:"removed,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ImportResponse) Reset() {
@@ -159,21 +189,35 @@ func (x *ImportResponse) GetEndedPreservation() bool {
 	return false
 }
 
+func (x *ImportResponse) GetRemoved() uint64 {
+	if x != nil {
+		return x.Removed
+	}
+	return 0
+}
+
 var File_reckon_v1_transfer_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_transfer_proto_rawDesc = "" +
 	"\n" +
-	"\x18reckon/v1/transfer.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\x9b\x01\n" +
+	"\x18reckon/v1/transfer.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\x9e\x03\n" +
 	"\rImportRequest\x12(\n" +
 	"\x06events\x18\x01 \x03(\v2\x10.reckon.v1.EventR\x06events\x12\x1a\n" +
 	"\bpreserve\x18\x02 \x01(\bR\bpreserve\x12\x1f\n" +
 	"\vallow_plain\x18\x03 \x01(\bR\n" +
 	"allowPlain\x12#\n" +
-	"\rwhole_streams\x18\x04 \x01(\bR\fwholeStreams\"u\n" +
+	"\rwhole_streams\x18\x04 \x01(\bR\fwholeStreams\x12_\n" +
+	"\x13preceding_event_ids\x18\x05 \x03(\v2/.reckon.v1.ImportRequest.PrecedingEventIdsEntryR\x11precedingEventIds\x12+\n" +
+	"\x11accept_incomplete\x18\x06 \x01(\bR\x10acceptIncomplete\x12-\n" +
+	"\x13accept_out_of_order\x18\a \x01(\bR\x10acceptOutOfOrder\x1aD\n" +
+	"\x16PrecedingEventIdsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8f\x01\n" +
 	"\x0eImportResponse\x12\x1a\n" +
 	"\bimported\x18\x01 \x01(\x04R\bimported\x12\x18\n" +
 	"\askipped\x18\x02 \x01(\x04R\askipped\x12-\n" +
-	"\x12ended_preservation\x18\x03 \x01(\bR\x11endedPreservation2`\n" +
+	"\x12ended_preservation\x18\x03 \x01(\bR\x11endedPreservation\x12\x18\n" +
+	"\aremoved\x18\x04 \x01(\x04R\aremoved2`\n" +
 	"\bTransfer\x12T\n" +
 	"\x06Import\x12\x18.reckon.v1.ImportRequest\x1a\x19.reckon.v1.ImportResponse\"\x15\xb2\x85\x1c\rstream/append\xb8\x85\x1c\x01B?\n" +
 	"\rdev.reckon.v1B\rTransferProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3"
@@ -190,21 +234,23 @@ func file_reckon_v1_transfer_proto_rawDescGZIP() []byte {
 	return file_reckon_v1_transfer_proto_rawDescData
 }
 
-var file_reckon_v1_transfer_proto_msgTypes = make([]protoimpl.MessageInfo, 2)
+var file_reckon_v1_transfer_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
 var file_reckon_v1_transfer_proto_goTypes = []any{
 	(*ImportRequest)(nil),  // 0: reckon.v1.ImportRequest
 	(*ImportResponse)(nil), // 1: reckon.v1.ImportResponse
-	(*Event)(nil),          // 2: reckon.v1.Event
+	nil,                    // 2: reckon.v1.ImportRequest.PrecedingEventIdsEntry
+	(*Event)(nil),          // 3: reckon.v1.Event
 }
 var file_reckon_v1_transfer_proto_depIdxs = []int32{
-	2, // 0: reckon.v1.ImportRequest.events:type_name -> reckon.v1.Event
-	0, // 1: reckon.v1.Transfer.Import:input_type -> reckon.v1.ImportRequest
-	1, // 2: reckon.v1.Transfer.Import:output_type -> reckon.v1.ImportResponse
-	2, // [2:3] is the sub-list for method output_type
-	1, // [1:2] is the sub-list for method input_type
-	1, // [1:1] is the sub-list for extension type_name
-	1, // [1:1] is the sub-list for extension extendee
-	0, // [0:1] is the sub-list for field type_name
+	3, // 0: reckon.v1.ImportRequest.events:type_name -> reckon.v1.Event
+	2, // 1: reckon.v1.ImportRequest.preceding_event_ids:type_name -> reckon.v1.ImportRequest.PrecedingEventIdsEntry
+	0, // 2: reckon.v1.Transfer.Import:input_type -> reckon.v1.ImportRequest
+	1, // 3: reckon.v1.Transfer.Import:output_type -> reckon.v1.ImportResponse
+	3, // [3:4] is the sub-list for method output_type
+	2, // [2:3] is the sub-list for method input_type
+	2, // [2:2] is the sub-list for extension type_name
+	2, // [2:2] is the sub-list for extension extendee
+	0, // [0:2] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_transfer_proto_init() }
@@ -220,7 +266,7 @@ func file_reckon_v1_transfer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_transfer_proto_rawDesc), len(file_reckon_v1_transfer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   2,
+			NumMessages:   3,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -66,12 +66,16 @@ impl Moment {
     }
 }
 
-/// Refuses a value of a field in microseconds that has the size of seconds or milliseconds since 1970. The error is a
-/// message for the user.
+/// Refuses a value of a field in microseconds that has the size of seconds, milliseconds or nanoseconds since 1970.
+/// The error is a message for the user.
 pub fn check_microseconds(field: &str, number: u64) -> Result<(), String> {
     match microseconds(number) {
         Some(scaled) if scaled != number => Err(format!(
             "`{field}` must be in microseconds since 1970, but {number} has the size of seconds or milliseconds: write {scaled}"
+        )),
+        None if SECONDS.contains(&(number / 1_000_000_000)) => Err(format!(
+            "`{field}` must be in microseconds since 1970, but {number} has the size of nanoseconds: write {}",
+            number / 1_000
         )),
         _ => Ok(()),
     }

@@ -7,7 +7,7 @@ mod history;
 use std::fs::{File, OpenOptions};
 use std::io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Write as _};
 
-use beginnings::Beginnings;
+use beginnings::{Beginnings, describe_lack, lacks_beginning, selects_whole_streams};
 use futures::TryStreamExt as _;
 use history::{COMPARED_EVENTS_MAX, Exported, check_history};
 use reckon_api::{Client, v1};
@@ -51,6 +51,9 @@ pub struct Export {
     /// The first position to export.
     #[arg(long, value_name = "POSITION", default_value_t = 0, hide_default_value = true)]
     from: u64,
+    /// Export although selected events are removed, the filter fails for some, or the file has events that the store has removed since.
+    #[arg(long)]
+    accept_incomplete: bool,
     #[command(flatten)]
     times: Times,
     #[command(flatten)]
@@ -126,21 +129,23 @@ impl Export {
         let doubt = check_history(client, &selected, tail).await?;
         let beginnings = Beginnings::list(client, &selected).await?;
         let since_us = self.times.since.map(|moment| moment.0);
-        let mut report = Report { notices: Vec::from_iter(doubt), ..Report::default() };
+        let mut report = Report::default();
+        self.accept(doubt, &mut report)?;
         if let Some(last) = tail.last() {
             if from > last.position + 1 || since_us.is_some_and(|since| since > last.epoch_us) {
                 let text = "--from or --since is after the file's last event, so the events between them are missing";
-                report.notices.push(text.to_owned());
+                self.accept(Some(text.to_owned()), &mut report)?;
             }
             if !beginnings.is_empty() {
                 let file = BufReader::new(
                     File::open(&self.file).map_err(|source| self.unreadable(source))?,
                 );
-                report.notices.extend(
-                    beginnings.describe_outdated(file).map_err(|source| self.unreadable(source))?,
-                );
+                let outdated = beginnings.describe_outdated(file);
+                self.accept(outdated.map_err(|source| self.unreadable(source))?, &mut report)?;
             }
         }
+        let is_continuation = from > 0 || since_us.is_some();
+        let needs_beginnings = !is_continuation && selects_whole_streams(&selected);
         let request = v1::ReadAllRequest {
             from: Some(From::At(from).to_message()),
             since_us,
@@ -149,16 +154,19 @@ impl Export {
         };
         let mut events = client.read_all(request).await?;
         let v1::ReadAllHeader { next_position, removed, .. } = *events.header();
-        let is_continuation = from > 0 || since_us.is_some();
         let (mut exported, mut progress) = (0_u64, ProgressLine::start());
-        let (mut example, mut erased) = (None, 0);
+        let mut erased = 0;
+        let mut lack = removed.map(|_| describe_lack(None));
+        self.require_complete(lack.as_deref())?;
         while let Some(event) = events.try_next().await? {
+            self.require_complete(events.is_overtaken().then_some(OVERTAKEN))?;
             let mut line = Printed::complete(&event);
             if beginnings.is_first_after_removal(&event) {
                 line.first_readable = is_continuation;
-                example.get_or_insert_with(|| {
-                    format!(" (`{}` begins at version {})", event.stream_id, event.version)
-                });
+                if needs_beginnings && lack.is_none() && lacks_beginning(client, &event).await? {
+                    lack = Some(describe_lack(Some(&event)));
+                    self.require_complete(lack.as_deref())?;
+                }
             }
             write(&line)?;
             exported += 1;
@@ -167,24 +175,34 @@ impl Export {
             progress
                 .show(|| format!("{exported} exported, position {position} of {next_position}"));
         }
-        report.notices.extend(Failures::of_filter(events.take_filter_failures()).notices());
+        self.accept(
+            Failures::of_filter(events.take_filter_failures()).notices().next(),
+            &mut report,
+        )?;
         report.notices.extend(
             (erased > 0).then(|| format!("the data of {} is erased", count(erased, "event"))),
         );
-        report.notices.extend(events.is_overtaken().then(|| OVERTAKEN.to_owned()));
+        self.accept(events.is_overtaken().then(|| OVERTAKEN.to_owned()), &mut report)?;
         report.notices.extend(events.has_doubt().then(|| DOUBT.to_owned()));
-        let events_removed = removed.is_some() || example.is_some();
-        if events_removed {
-            let is_certain = example.is_some() || removed.is_some_and(|it| it.position.is_some());
-            let verb = if is_certain { "was" } else { "may have been" };
-            report.notices.push(format!(
-                "the beginning of streams {verb} removed{}. An export has neither these events nor the snapshots and \
-                 archives that replace them; a backup has the snapshots, and refers to the archives",
-                example.unwrap_or_default()
-            ));
-        }
-        let events_removed = events_removed || events.is_overtaken();
+        let events_removed = lack.is_some() || events.is_overtaken();
+        report.notices.extend(lack);
         Ok(Report { exported, next_position, events_removed, ..report })
+    }
+
+    /// Fails if the file would differ from the store, unless the caller accepts that.
+    fn require_complete(&self, difference: Option<&str>) -> Result<(), Failure> {
+        let Some(text) = difference.filter(|_| !self.accept_incomplete) else { return Ok(()) };
+        Err(Failure::Finding {
+            message: text.to_owned(),
+            hint: "--accept-incomplete exports nevertheless; a backup copies the whole store",
+        })
+    }
+
+    /// Like [`Self::require_complete`], and reports an accepted difference.
+    fn accept(&self, difference: Option<String>, report: &mut Report) -> Result<(), Failure> {
+        self.require_complete(difference.as_deref())?;
+        report.notices.extend(difference);
+        Ok(())
     }
 
     fn unreadable(&self, source: io::Error) -> Failure {

@@ -115,9 +115,11 @@ fn invalid_line_error_names_the_field() {
 fn time_in_seconds_is_refused_unless_printed() {
     for field in ["occurred_at_us", "epoch_us"] {
         let parse = |time: i64| {
-            Line::parse(&format!(r#"{{"stream": "s", "type": "T", "{field}": {time}}}"#))
+            Line::parse(&format!(
+                r#"{{"stream": "s", "type": "T", "position": 1, "{field}": {time}}}"#
+            ))
         };
-        for time in [1_700_000_000, 1_700_000_000_000] {
+        for time in [1_700_000_000, 1_700_000_000_000, 1_700_000_000_000_000_000] {
             let error = parse(time).unwrap_err();
             assert!(error.contains(field) && error.contains("1700000000000000"), "{error}");
         }

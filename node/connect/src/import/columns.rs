@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use tokio_postgres::types::{Kind as TypeKind, Type};
 
 use super::error::{Kind, MoveError};
+use super::known_types::{check_known, is_text};
 
 /// The columns of the wrapped query, in their order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -111,6 +112,15 @@ impl Columns {
         self.0.get(&column).is_some_and(|(_, kind)| *kind == Type::BYTEA)
     }
 
+    /// The columns whose type could hold the number of a large object, as Hibernate writes it for a text.
+    pub fn possible_references(&self) -> impl Iterator<Item = Column> {
+        [Column::Data, Column::Metadata].into_iter().filter(|column| {
+            self.0
+                .get(column)
+                .is_some_and(|(_, kind)| is_text(kind) || WHOLE_NUMBERS.contains(kind))
+        })
+    }
+
     /// The columns whose times need a zone.
     pub fn local_times(&self) -> impl Iterator<Item = Column> {
         [Column::Time, Column::OccurredAt].into_iter().filter(|column| {
@@ -173,6 +183,7 @@ impl Columns {
             let message = format!("the column `{name}` has the type {kind}, must be {expected}");
             Err(Kind::Usage.with(message).hint(hint))
         };
+        check_known(name, kind)?;
         let is_json = [Type::JSON, Type::JSONB].contains(kind);
         Ok(match column {
             Column::Position | Column::Version | Column::SchemaVersion => match kind {
@@ -197,6 +208,13 @@ impl Columns {
                 _ if is_text(kind) => format!("{value}::text"),
                 _ => format!("to_json({value})"),
             },
+            // Only an id is as good in hexadecimal.
+            _ if column != Column::Id && [Type::BYTEA, Type::BYTEA_ARRAY].contains(kind) => {
+                return refuse(
+                    "a text",
+                    "convert it with convert_from(…, 'UTF8') or encode(…, 'hex')",
+                );
+            }
             Column::Tags if matches!(kind.kind(), TypeKind::Array(_)) => format!("{value}::text[]"),
             Column::Tags if is_json => {
                 format!("ARRAY(SELECT jsonb_array_elements_text(nullif({value}::jsonb, 'null')))")
@@ -222,11 +240,6 @@ fn in_zone(time_zone: &str) -> String {
     format!("AT TIME ZONE E':{}'", escape(time_zone))
 }
 
-fn is_text(kind: &Type) -> bool {
-    [Type::TEXT, Type::VARCHAR, Type::BPCHAR, Type::NAME, Type::XML].contains(kind)
-        || kind.name() == "citext"
-}
-
 /// For a constant of the form `E'…'`.
 pub fn escape(text: &str) -> String {
     text.replace('\\', "\\\\").replace('\'', "''")
@@ -248,6 +261,19 @@ mod tests {
     #[test]
     fn names_are_in_the_order_of_columns() {
         assert!(NAMES.iter().enumerate().all(|(index, (column, _))| *column as usize == index));
+    }
+
+    #[test]
+    fn unknown_types_are_refused() {
+        for (name, kind, expect) in [
+            ("data", Type::OID, "oid, which a move does not know"),
+            ("metadata", Type::OID_ARRAY, "oid, which a move does not know"),
+            ("actor_id", Type::MONEY, "money, which a move does not know"),
+            ("tags", Type::BYTEA, "bytea, must be a text"),
+        ] {
+            let message = format!("the column `{name}` has the type {expect}");
+            check_refused(&[("position", Type::INT8), (name, kind)], &message);
+        }
     }
 
     #[test]

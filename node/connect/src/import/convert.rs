@@ -1,6 +1,7 @@
 //! Converts a row of the wrapped query to an event.
 
 use std::error::Error;
+use std::ops::Range;
 
 use bytes::Bytes;
 use reckon_api::v1;
@@ -12,6 +13,9 @@ use super::columns::{Column, Columns, HAS_GUESSED_TIME};
 
 /// PostgreSQL counts microseconds from the year 2000.
 const YEAR_2000_US: i64 = 946_684_800_000_000;
+
+/// A time of recent decades falls into the first weeks of 1970 if it is read in a unit that is a thousand times too small.
+const IMPLAUSIBLE_US: Range<i64> = 1..60 * 86_400_000_000;
 
 /// How the rows of one query become events.
 #[derive(Debug)]
@@ -160,7 +164,18 @@ impl<'a> Values<'a> {
 
     /// In microseconds since 1970 UTC.
     pub fn time(&self, column: Column) -> Result<Option<i64>, Unreadable> {
-        Ok(self.get::<Time>(column)?.map(|it| it.0))
+        match self.get::<Time>(column)? {
+            Some(Time(time_us)) if IMPLAUSIBLE_US.contains(&time_us) => Err(self.invalid(
+                column,
+                "is in the first weeks of 1970, so its unit is wrong; to_timestamp takes seconds",
+            )),
+            Some(Time(time_us)) if jiff::Timestamp::from_microsecond(time_us).is_err() => Err(self
+                .invalid(
+                    column,
+                    "is millennia away, so its unit is wrong; to_timestamp takes seconds",
+                )),
+            time => Ok(time.map(|it| it.0)),
+        }
     }
 
     fn get<T: FromSql<'a>>(&self, column: Column) -> Result<Option<T>, Unreadable> {

@@ -149,11 +149,16 @@ impl<'a> Copier<'a> {
     }
 }
 
+/// `bytes` counts the payloads of the rows.
+pub const fn is_batch_full(rows: usize, bytes: usize) -> bool {
+    rows >= REQUEST_EVENTS_MAX || bytes >= REQUEST_BYTES * 9 / 10
+}
+
 impl Batch {
     async fn read(records: &mut Records<'_>, cursor: &Cursor, tail: &mut Tail) -> Self {
         let mut batch = Self::default();
         let mut bytes = 0;
-        while batch.positions.len() < REQUEST_EVENTS_MAX && bytes < REQUEST_BYTES * 9 / 10 {
+        while !is_batch_full(batch.positions.len(), bytes) {
             let Some(record) = records.next().await else { break };
             let mut row = match record.and_then(|record| Ok(record?)) {
                 Ok(row) => row,

@@ -5,6 +5,7 @@ mod convert;
 mod copier;
 mod cursor;
 mod error;
+mod known_types;
 mod options;
 mod output;
 mod overtaken;
@@ -23,16 +24,17 @@ use reckon_api::Client;
 use reckon_import::comparison::{Comparison, compare};
 use reckon_import::limits::SAMPLE_EVENTS;
 use reckon_import::printed::Printed;
-use reckon_import::{Place, Report, Survey, Surveyed, count};
+use reckon_import::{Place, Report, Row, Survey, Surveyed, count};
 use reckon_program::process::termination_signal;
 use serde::Serialize;
 
 use self::columns::Column;
-use self::copier::Copier;
+use self::copier::{Copier, is_batch_full};
 use self::error::{Kind, MoveError};
 pub use self::options::ImportOptions;
 use self::options::{Format, Step};
 use self::output::{ProgressLine, print_error, print_json, print_notice, print_result};
+use self::overtaken::restore_order;
 use self::presets::Selection;
 use self::session::Session;
 use self::table::Table;
@@ -105,13 +107,17 @@ impl Move<'_> {
         if !table.has(Column::Data) {
             print_notice("the rows have no `data`, so the events have none");
         }
+        if self.options.step() != Step::DryRun {
+            selection.check_movable(&table.session).await?;
+        }
         match self.options.step() {
             Step::DryRun => {
                 if self.options.preset.is_some() && selection.is_only_a_query() {
                     let lines: Vec<_> = selection.query.lines().map(str::trim).collect();
                     print_notice(&format!("the query of the preset is: {}", lines.join(" ")));
                 }
-                self.survey(&table).await
+                self.survey(&table).await?;
+                selection.check_movable(&table.session).await
             }
             Step::Compare => self.compare(&table).await,
             Step::Follow => self.follow(table).await,
@@ -248,9 +254,14 @@ impl Move<'_> {
         let mut records = table.read_all().await?;
         let mut rows: u64 = 0;
         let mut unreadable_rows = 0;
+        let mut batch = Vec::new();
+        let mut bytes = 0;
         while let Some(record) = records.try_next().await? {
             match record {
-                Ok(row) => survey.add(row).map_err(no_space)?,
+                Ok(row) => {
+                    bytes += row.payload_bytes();
+                    batch.push(row);
+                }
                 Err(unreadable) => {
                     unreadable_rows += 1;
                     if unreadable_rows <= SAMPLE_EVENTS {
@@ -259,11 +270,16 @@ impl Move<'_> {
                     survey.add_unreadable(Place::Position(unreadable.position));
                 }
             }
+            if is_batch_full(batch.len(), bytes) {
+                add_batch(&mut survey, &mut batch).map_err(no_space)?;
+                bytes = 0;
+            }
             rows += 1;
             if rows.is_multiple_of(1_024) {
                 progress.show(|| format!("{rows} read"));
             }
         }
+        add_batch(&mut survey, &mut batch).map_err(no_space)?;
         print_survey(self.options.output, &survey.finish().map_err(no_space)?)
     }
 
@@ -286,6 +302,12 @@ impl Move<'_> {
             print_result(self.options.output, &lines, &summary);
         }
     }
+}
+
+/// Takes the rows in the order in which a move stores them.
+fn add_batch(survey: &mut Survey, rows: &mut Vec<Row>) -> std::io::Result<()> {
+    restore_order(rows);
+    rows.drain(..).try_for_each(|row| survey.add(row))
 }
 
 fn print_survey(format: Format, surveyed: &Surveyed) -> Result<(), MoveError> {

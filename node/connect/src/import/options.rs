@@ -72,6 +72,9 @@ pub struct ImportOptions {
     /// Continue after an event that Reckon cannot store, and report it. An erased event keeps its version.
     #[arg(long)]
     pub skip_unstorable: bool,
+    /// Accept a time that is over an hour before that of an earlier event, or that a change of the clocks has repeated.
+    #[arg(long)]
+    redate: bool,
     /// Read again from this position on, and copy the rows that the store lacks.
     #[arg(long, value_name = "POSITION", conflicts_with_all = ["dry_run", "compare"])]
     pub from_position: Option<i64>,
@@ -127,13 +130,14 @@ impl ImportOptions {
         flags.into_iter().find(|(is_set, _)| *is_set).map_or(Step::Copy, |(_, step)| step)
     }
 
-    pub const fn rules(&self) -> Rules {
+    pub fn rules(&self) -> Rules {
         Rules {
             versions: Versions::Whole,
             fill_gaps: self.fill_gaps,
             replace_reused_ids: self.replace_reused_ids,
             skip_unstorable: self.skip_unstorable,
-            allow_plain: false,
+            redate: self.redate,
+            ..Rules::default()
         }
     }
 }

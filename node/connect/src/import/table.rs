@@ -17,6 +17,7 @@ use super::output::print_notice;
 use super::presets::Selection;
 use super::session::{Parameters, Session};
 use super::writers::wait_for_writers;
+use crate::limits::SAMPLED_ROWS;
 
 /// Rows, of which single ones may be no events.
 pub type Records<'a> = LocalBoxStream<'a, Result<Result<Row, Unreadable>, MoveError>>;
@@ -45,6 +46,7 @@ impl Table {
         let stream_prefix = selection.stream_prefix.clone();
         let converter = Converter { columns, stream_prefix, first_version: None };
         let mut table = Self { session, select, converter, relations };
+        table.refuse_large_objects().await?;
         let given = options.first_version.or(selection.first_version);
         if !table.has(Column::Version) && options.first_version.is_some() {
             return Err(Kind::Usage.with("--first-version needs a query with the column `version`"));
@@ -224,6 +226,24 @@ impl Table {
 
     async fn first_record(&self, clauses: &str) -> Result<Option<tokio_postgres::Row>, MoveError> {
         Ok(self.session.query(&format!("{} {clauses} LIMIT 1", self.select), &[]).await?.pop())
+    }
+
+    /// Refuses a column whose first values are the numbers of large objects, although its type does not say so.
+    async fn refuse_large_objects(&self) -> Result<(), MoveError> {
+        for name in self.converter.columns.possible_references().map(Column::name) {
+            let statement = format!(
+                "SELECT 1 FROM (SELECT {name}::text AS value FROM ({}) source LIMIT {SAMPLED_ROWS}) sample \
+                 HAVING count(value) > 0 AND count(value) = count((SELECT oid FROM pg_largeobject_metadata \
+                    WHERE oid = CASE WHEN value ~ '^[0-9]{{1,10}}$' THEN least(value::int8, 4294967295)::oid END))",
+                self.select
+            );
+            if !self.session.query(&statement, &[]).await?.is_empty() {
+                return Err(Kind::Usage
+                    .with(format!("the column `{name}` has only the numbers of large objects"))
+                    .hint(format!("select `lo_get(…::oid) AS {name}` for their content, or to_json(…) for the numbers")));
+            }
+        }
+        Ok(())
     }
 
     /// The lowest version of the first rows. The very first one may have overtaken another.

@@ -184,6 +184,11 @@ impl StateReader {
         self.engine.read().state.imported.next_position
     }
 
+    /// The time of the last event that was imported with its time, in microseconds since 1970 UTC; 0: there is none.
+    pub fn preserved_until_us(&self) -> u64 {
+        self.engine.read().state.imported.epoch_us
+    }
+
     /// Whether the store has events with preserved times, and accepts further ones.
     pub fn is_preserving(&self) -> bool {
         self.engine.read().is_preserving()

@@ -8,6 +8,10 @@ use super::mend::{is_content_refused, is_stream_refused};
 use crate::limits::GAP_VERSIONS_MAX;
 use crate::row::{Place, Row};
 
+/// The remedies for [`Stop::UnsortedTime`].
+pub const SORT_HINT: &str = "sort the source by time; --redate keeps its order, records such an event at the latest time so \
+                             far, and keeps its own time as occurred_at_us";
+
 /// The row at which an import has ended. All rows before it are stored.
 #[derive(Debug, thiserror::Error)]
 #[error("{row}: {stop}")]
@@ -31,6 +35,10 @@ pub enum Stop {
     Source(Box<dyn std::error::Error + Send + Sync>),
     #[error("its time is more than a minute in the future")]
     FutureTime,
+    #[error("its time is long before that of an earlier event, so reads by time would miss it")]
+    UnsortedTime,
+    #[error("a change of the clocks has repeated or skipped its local time")]
+    GuessedTime,
     #[error("stream `{stream}` lacks {versions} versions, at most {GAP_VERSIONS_MAX} are filled")]
     GapTooLarge { stream: String, versions: u64 },
 }
@@ -50,6 +58,10 @@ impl ImportError {
             Stop::FutureTime => Some(
                 "check the clocks; --skip-unstorable gives the event the time of the one before it, and keeps its own \
                  as occurred_at_us",
+            ),
+            Stop::UnsortedTime => Some(SORT_HINT),
+            Stop::GuessedTime => Some(
+                "give such times their offset in the query; --redate takes the later of the two instants",
             ),
             Stop::GapTooLarge { .. } => Some("import a new export into an empty store"),
         };
@@ -76,6 +88,10 @@ fn hint_for(row: &Row, error: &Error) -> Option<&'static str> {
         _ if gap_start(error, &row.event).is_some() => {
             "the source lacks versions of this stream, or has them later; --dry-run tells which, and --fill-gaps \
              accepts missing ones"
+        }
+        _ if is_version && matches!(row.place, Place::Position(_)) => {
+            "the stream already has this version; if the positions do not follow the versions, leave out `position` \
+             and move again into an empty store; otherwise check that no two streams share a name"
         }
         _ if is_version => {
             "the stream already has this version; sort the source by version, and check that no two streams share a name"

@@ -77,7 +77,7 @@ impl Loader<'_> {
     }
 
     /// Whether an earlier run has stored the row: with another time in the store, with another id, or as a placeholder.
-    async fn has_copy(&mut self, row: &Row) -> Result<bool, Error> {
+    pub(super) async fn has_copy(&mut self, row: &Row) -> Result<bool, Error> {
         for event_id in [row.event.event_id.clone(), row.replaced_id()] {
             let Some(stored) = self.find_event(event_id).await? else { continue };
             if !self.is_at_place_of(row, &stored) {

@@ -3,14 +3,16 @@
 
 mod error;
 mod gaps;
+mod last_ids;
 mod mend;
 mod report;
 
 use reckon_api::client::Error;
 use reckon_api::{Client, canonical_id, v1};
 
-pub use self::error::{ImportError, Stop};
+pub use self::error::{ImportError, SORT_HINT, Stop};
 pub use self::gaps::{GAP_TYPE, fill_gap, gap_start};
+use self::last_ids::LastIds;
 pub use self::mend::PLACEHOLDER_TYPE;
 pub use self::report::Report;
 use crate::findings::Finding;
@@ -29,6 +31,18 @@ pub struct Rules {
     pub skip_unstorable: bool,
     /// Events that were encrypted may be stored plain.
     pub allow_plain: bool,
+    /// An event may be recorded at another time than its own, beyond what concurrent writers explain.
+    pub redate: bool,
+    /// Events that the store has removed are stored again.
+    pub accept_incomplete: bool,
+    /// A new event may be appended behind later ones of its stream.
+    pub accept_out_of_order: bool,
+}
+
+impl Rules {
+    pub(crate) fn refuses_redating(self) -> bool {
+        self.versions != Versions::Assigned && !self.redate
+    }
 }
 
 /// How an import treats versions and times.
@@ -62,6 +76,7 @@ pub struct Loader<'a> {
     client: &'a Client,
     rules: Rules,
     timeline: Timeline,
+    last_ids: LastIds,
     /// Tells the user about a single event or stream.
     notify: fn(&str),
     pub report: Report,
@@ -69,7 +84,14 @@ pub struct Loader<'a> {
 
 impl<'a> Loader<'a> {
     pub fn new(client: &'a Client, rules: Rules, notify: fn(&str)) -> Self {
-        Self { client, rules, timeline: Timeline::new(), notify, report: Report::default() }
+        Self {
+            client,
+            rules,
+            timeline: Timeline::new(),
+            last_ids: LastIds::default(),
+            notify,
+            report: Report::default(),
+        }
     }
 
     /// Sets the first time that the source has, for rows before it that have none.
@@ -86,6 +108,14 @@ impl<'a> Loader<'a> {
         self.store_with(rows, async |_| Ok(None)).await
     }
 
+    /// Stores a row without comparing it with removed events.
+    pub async fn store_as_new(&mut self, row: &mut Row) -> Result<(), ImportError> {
+        let before = std::mem::replace(&mut self.rules.accept_incomplete, true);
+        let stored = self.store(std::slice::from_mut(row)).await;
+        self.rules.accept_incomplete = before;
+        stored
+    }
+
     /// Like [`Self::store`], but the source first gets each row that the store refuses.
     pub async fn store_with(
         &mut self,
@@ -94,13 +124,26 @@ impl<'a> Loader<'a> {
     ) -> Result<(), ImportError> {
         let mut count_max = REQUEST_EVENTS_MAX;
         while !rows.is_empty() {
-            let count = self.count_fitting(rows, count_max)?;
+            let count = match self.count_fitting(rows, count_max) {
+                Ok(count) => count,
+                Err(stop) => {
+                    Box::pin(self.skip_copy_or_stop(&rows[0], stop)).await?;
+                    rows = &mut rows[1..];
+                    continue;
+                }
+            };
             let done = match self.send(&rows[..count], self.rules.versions).await {
                 Ok(()) => {
                     count_max = REQUEST_EVENTS_MAX.min(2 * count_max);
                     count
                 }
                 Err(error) if error.retryable() => return Err(ImportError::of(&rows[0], error)),
+                // A smaller request would lack the later event, and pass.
+                Err(error) if error.value("later_event_id").is_some() => {
+                    let index = find_refused(&error, &rows[..count]).unwrap_or_default();
+                    Box::pin(self.store(&mut rows[..index])).await?;
+                    return Err(ImportError::of(&rows[index], error));
+                }
                 // Smaller requests find the row, also if the refusal does not name it.
                 Err(error) if count > 1 => {
                     count_max = find_refused(&error, &rows[..count]).unwrap_or(count / 2).max(1);
@@ -132,22 +175,48 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    /// The number of rows for the next request. It ends before a row from the future that must not be changed.
-    fn count_fitting(&self, rows: &[Row], count_max: usize) -> Result<usize, ImportError> {
-        let checks_time = self.rules.versions != Versions::Assigned && !self.rules.skip_unstorable;
-        let now = now();
+    /// The number of rows for the next request. It ends before a row whose time must not be changed.
+    fn count_fitting(&self, rows: &[Row], count_max: usize) -> Result<usize, Stop> {
+        let mut timeline = self.timeline;
         let mut bytes = 0;
         for (index, row) in rows.iter().take(count_max).enumerate() {
             bytes += row.payload_bytes();
-            let is_future = checks_time && Timeline::is_future(row.time, now);
-            if is_future && index == 0 {
-                return Err(ImportError::of(row, Stop::FutureTime));
-            }
-            if is_future || (bytes > REQUEST_BYTES && index > 0) {
-                return Ok(index);
+            match self.check_time(&mut timeline, row) {
+                Err(stop) if index == 0 => return Err(stop),
+                Err(_) => return Ok(index),
+                Ok(()) if bytes > REQUEST_BYTES && index > 0 => return Ok(index),
+                Ok(()) => {}
             }
         }
         Ok(rows.len().min(count_max))
+    }
+
+    fn check_time(&self, timeline: &mut Timeline, row: &Row) -> Result<(), Stop> {
+        if self.rules.versions == Versions::Assigned {
+            return Ok(());
+        }
+        if !self.rules.skip_unstorable && Timeline::is_future(row.time, now()) {
+            return Err(Stop::FutureTime);
+        }
+        if self.rules.refuses_redating() {
+            if row.findings.contains(&Finding::GuessedTime) {
+                return Err(Stop::GuessedTime);
+            }
+            if timeline.is_unsorted(row) {
+                return Err(Stop::UnsortedTime);
+            }
+            timeline.pass(row);
+        }
+        Ok(())
+    }
+
+    /// The time of a row does not matter if an earlier run has stored it.
+    async fn skip_copy_or_stop(&mut self, row: &Row, stop: Stop) -> Result<(), ImportError> {
+        if !self.has_copy(row).await.map_err(|error| ImportError::of(row, error))? {
+            return Err(ImportError::of(row, stop));
+        }
+        self.report.skipped += 1;
+        Ok(())
     }
 
     /// Sends one request, and counts its rows if the store accepts it.
@@ -161,7 +230,7 @@ impl<'a> Loader<'a> {
             if versions != Versions::Assigned {
                 findings.extend(timeline.date(&mut event, row.time, now).map(|it| (it, index)));
             } else if let RowTime::At(time_us) = row.time {
-                event.epoch_us = 0;
+                event.epoch_us = time_us.max(0).cast_unsigned();
                 event.occurred_at_us = event.occurred_at_us.or((time_us != 0).then_some(time_us));
             }
             findings.extend(row.findings.iter().map(|finding| (*finding, index)));
@@ -174,9 +243,16 @@ impl<'a> Loader<'a> {
             allow_plain: self.rules.allow_plain,
             whole_streams: versions == Versions::Whole
                 || (versions == Versions::Preserved && !has_all_versions()),
+            preceding_event_ids: self.last_ids.preceding(rows),
+            accept_incomplete: self.rules.accept_incomplete,
+            accept_out_of_order: self.rules.accept_out_of_order,
         };
         let (answer, was_repeated) = self.client.import_noting_retries(request).await?;
         self.timeline = timeline;
+        // A store accepts no preserved event after a removal, so a move needs no memory for its streams.
+        if versions == Versions::Assigned {
+            self.last_ids.add(rows);
+        }
         for (finding, index) in findings {
             self.report.findings.add(finding, rows[index].place);
         }

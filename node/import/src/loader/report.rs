@@ -15,6 +15,9 @@ pub struct Report {
     pub imported: u64,
     /// The events that were already stored.
     pub skipped: u64,
+    /// The part of `skipped` that the store has removed since.
+    #[serde(skip_serializing_if = "is_zero")]
+    pub removed: u64,
     pub replaced_ids: u64,
     /// The events that are not copied. Their placeholders do not count as imported.
     pub unstorable: u64,
@@ -33,9 +36,11 @@ impl Report {
     pub fn text(&self) -> String {
         let mut parts =
             vec![format!("{} imported", self.imported), format!("{} already stored", self.skipped)];
-        for (number, what) in
-            [(self.unstorable, "not copied"), (self.replaced_ids, "with a new id")]
-        {
+        for (number, what) in [
+            (self.removed, "of them removed since"),
+            (self.unstorable, "not copied"),
+            (self.replaced_ids, "with a new id"),
+        ] {
             if number > 0 {
                 parts.push(format!("{number} {what}"));
             }
@@ -67,9 +72,15 @@ impl Report {
         let is_placeholder = self.unstorable > 0 && rows[0].event.event_type == PLACEHOLDER_TYPE;
         self.imported += answer.imported.saturating_sub(u64::from(is_placeholder));
         self.skipped += answer.skipped;
+        self.removed += answer.removed;
         if was_repeated {
             self.skipped_in_retries += answer.skipped;
         }
         self.ended_preservation |= answer.ended_preservation;
     }
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+const fn is_zero(number: &u64) -> bool {
+    *number == 0
 }

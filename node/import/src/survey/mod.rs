@@ -74,9 +74,10 @@ impl Survey {
     /// Fails if a temporary file cannot be written.
     pub fn add(&mut self, row: Row) -> io::Result<()> {
         let content = hash_content(&row);
+        let is_unsorted = self.rules.refuses_redating() && self.timeline.is_unsorted(&row);
         let Row { mut event, time, place, follows_removal, mut findings } = row;
         if self.rules.versions != Versions::Assigned {
-            findings.extend(self.timeline.date(&mut event, time, now()));
+            findings.extend(self.timeline.date(&mut event, time, now()).filter(|_| !is_unsorted));
         } else if let RowTime::At(time_us) = time {
             event.occurred_at_us.get_or_insert(time_us);
         }
@@ -88,6 +89,9 @@ impl Survey {
         let id = XxHash3_64::oneshot(canonical_id(&event.event_id).as_bytes());
         let stream = XxHash3_64::oneshot(event.stream_id.as_bytes());
         self.ids.add(Entry { key: id, value: content, place: number })?;
+        if is_unsorted {
+            self.versions.add(Entry { key: stream, value: UNSORTED, place: number })?;
+        }
         if follows_removal {
             self.versions.add(Entry { key: stream, value: event.version, place: AFTER_REMOVAL })?;
         }
@@ -128,6 +132,7 @@ impl Survey {
                 let stream = streams.entry(entry.key).or_default();
                 match entry.place {
                     AFTER_REMOVAL => stream.skip_to(entry.value),
+                    place if entry.value == UNSORTED => found(Finding::UnsortedTime, place),
                     place => stream.add(entry.value, place, reach, &mut found),
                 }
             }
@@ -170,6 +175,8 @@ impl Survey {
 
 /// In place of a place: the versions below that of the entry were removed.
 const AFTER_REMOVAL: i64 = i64::MIN;
+/// In place of a version: the time of the row steps back too far. That counts only if the row repeats no other.
+const UNSORTED: u64 = Row::NO_VERSION - 1;
 
 impl Surveyed {
     /// A line for each finding, and a summary.
@@ -197,10 +204,13 @@ impl Surveyed {
             Finding::ReusedId => !replace_reused_ids,
             Finding::LateBeginning => versions == Versions::Whole && !fill_gaps,
             Finding::VersionGap => versions != Versions::Assigned && !fill_gaps,
-            Finding::RepeatedRow | Finding::VersionOrder | Finding::Unreadable => true,
+            Finding::GuessedTime => self.rules.refuses_redating(),
+            Finding::UnsortedTime
+            | Finding::RepeatedRow
+            | Finding::VersionOrder
+            | Finding::Unreadable => true,
             Finding::EarlierTime
             | Finding::MissingTime
-            | Finding::GuessedTime
             | Finding::ForeignId
             | Finding::MissingId
             | Finding::DecodedData

@@ -1,5 +1,7 @@
 //! Checks and encodes the events of an import, and converts its refusals.
 
+use std::collections::BTreeMap;
+
 use reckon_api::{Reason, canonical_id, v1};
 use reckon_engine::engine::RecordedEvent;
 use reckon_engine::engine::import::{IMPORT_EVENTS_MAX, ImportEvent, ImportRefusal};
@@ -45,6 +47,20 @@ pub fn import_events(request: &v1::ImportRequest) -> Result<Vec<ImportEvent>, St
     Ok(events)
 }
 
+/// Checks the field of this name.
+pub fn preceding_event_ids(request: &v1::ImportRequest) -> Result<BTreeMap<String, Uuid>, Status> {
+    let field = "preceding_event_ids";
+    let count = request.preceding_event_ids.len();
+    if count > EVENTS.maximum {
+        return Err(limit_exceeded(field, EVENTS, count, "entries", ""));
+    }
+    let parse = |(stream_id, id): (&String, &String)| match Uuid::try_parse(id) {
+        Ok(event_id) => Ok((stream_id.clone(), event_id)),
+        Err(_) => Err(invalid_field(field, id, "is not a UUID")),
+    };
+    request.preceding_event_ids.iter().map(parse).collect()
+}
+
 /// Encodes an archived event for another stream. Encrypted data stays encrypted.
 pub fn restored_event(stream_id: &str, archived: &RecordedEvent) -> Result<ImportEvent, Status> {
     let field = || "target_stream_id".to_owned();
@@ -62,6 +78,50 @@ pub fn not_encrypted(index: usize, key: &str) -> Status {
     let what = "is set, but this store does not encrypt the stream; add an encryption rule, or set \
                 allow_plain (--allow-plain)";
     invalid_field(&format!("events[{index}].encryption_key"), key, what)
+}
+
+/// The refusal of an event that may be one of the removed events of its stream.
+pub fn maybe_removed(
+    index: usize,
+    stream_id: &str,
+    first_version: u64,
+    new_after_us: u64,
+) -> Status {
+    let message = format!(
+        "stream {stream_id:?} has removed its events below version {first_version}, and the store cannot tell whether \
+         this event was one of them; leave it out, or set accept_incomplete to store it"
+    );
+    let values = [
+        ("field", format!("events[{index}]")),
+        ("stream", stream_id.to_owned()),
+        ("first_version", first_version.to_string()),
+        ("new_after_us", new_after_us.to_string()),
+    ];
+    Reason::EventsMissing.status(message, values)
+}
+
+/// The refusal of a restore into a stream that has had its events, or may have had them.
+pub fn restored_and_removed(stream_id: &str, is_certain: bool) -> Status {
+    let verb = if is_certain { "has" } else { "may have" };
+    let message = format!(
+        "stream {stream_id:?} {verb} had these events before their removal, and would get them twice; delete it, and \
+         restore into a stream with a new name"
+    );
+    Reason::EventsMissing.status(message, [("stream", stream_id)])
+}
+
+/// The refusal of a new event that the source has before the stored event `stored_id` of its stream.
+pub fn imported_out_of_order(index: usize, stream_id: &str, stored_id: Uuid) -> Status {
+    let message = format!(
+        "stream {stream_id:?} lacks this event, but has the later event {stored_id}; import into a store without this \
+         stream, or set accept_out_of_order (--accept-out-of-order) to append it behind that event"
+    );
+    let values = [
+        ("field", format!("events[{index}]")),
+        ("stream", stream_id.to_owned()),
+        ("later_event_id", stored_id.to_string()),
+    ];
+    Reason::InvalidArgument.status(message, values)
 }
 
 pub(super) fn import_refusal(refusal: &ImportRefusal) -> Status {

@@ -39,7 +39,10 @@ pub use causation::{
     graph_nodes_max, graph_response, graph_start, no_cause, unknown_event,
 };
 pub use filter::{checked_expression, filter, stream_names};
-pub use import::{import_events, not_encrypted, restored_event};
+pub use import::{
+    import_events, imported_out_of_order, maybe_removed, not_encrypted, preceding_event_ids,
+    restored_and_removed, restored_event,
+};
 pub use key::{
     check_key_location, check_key_name, check_keys_page, check_new_key_rule, encryption_key,
     key_erased, key_not_found, key_refusal, key_rule, key_rules_page, key_to_erase, requested_key,

@@ -247,6 +247,7 @@ async fn restore_renames_events_whose_id_is_taken() {
 
     reckon(node, &["stream", "delete", "old"]);
     append(&client, "a", with_id("3")).await;
+    assert_eq!(reason(restore(&client, "old").await), Some(Reason::EventsMissing));
     client.erase_stream("a").await.unwrap();
     assert_eq!(restore(&client, "other").await.unwrap(), (2, 0));
     assert!(read_stream(&client, "other").await.iter().all(|it| it.erased));
@@ -286,10 +287,6 @@ async fn commands_report_gaps_order_and_deletions() {
             ("archive read a", ""),
             (&newest, ""),
             (&oldest, "behind later ones"),
-            ("stream truncate old --before 1", ""),
-            ("archive restore a --into old", ""),
-            ("stream truncate old --before 2", ""),
-            ("archive restore a --into old", "behind later ones"),
             ("stream delete a", ""),
             ("archive read a", ""),
             ("append a --type T", ""),
@@ -302,6 +299,17 @@ async fn commands_report_gaps_order_and_deletions() {
             ("archive delete b --all", "no archive matches"),
         ],
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_repeats_no_removed_event() {
+    let folder = TempDir::new().unwrap();
+    let (store, client) = one_node(&[&setting(folder.path())]).await;
+    client_calls::append(&client, &["a", "a"]).await;
+    archive(&client, 2).await.unwrap();
+    assert_eq!(restore(&client, "old").await.unwrap(), (2, 0));
+    reckon(&store.nodes[0], &["stream", "truncate", "old", "--before", "1"]);
+    assert_eq!(reason(restore(&client, "old").await), Some(Reason::EventsMissing));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

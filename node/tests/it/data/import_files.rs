@@ -10,13 +10,13 @@ use tempfile::TempDir;
 const START_US: u64 = 1_704_067_200_000_000;
 
 /// A file in a folder of its own.
-struct Input {
+pub(super) struct Input {
     _folder: TempDir,
-    path: String,
+    pub path: String,
 }
 
 impl Input {
-    fn new(content: &str) -> Self {
+    pub fn new(content: &str) -> Self {
         let folder = TempDir::new().expect("a folder");
         let path = folder.path().join("events").display().to_string();
         fs::write(&path, content).expect("a file");
@@ -24,7 +24,7 @@ impl Input {
     }
 
     /// The arguments of its import.
-    fn import<'a>(&'a self, options: &'a str) -> Vec<&'a str> {
+    pub fn import<'a>(&'a self, options: &'a str) -> Vec<&'a str> {
         ["import", self.path.as_str()].into_iter().chain(options.split_whitespace()).collect()
     }
 }
@@ -43,7 +43,7 @@ async fn stored(node: &NodeProcess) -> Vec<v1::Event> {
 }
 
 #[track_caller]
-fn assert_has(text: &str, part: &str) {
+pub(super) fn assert_has(text: &str, part: &str) {
     assert!(text.contains(part), "{text}");
 }
 
@@ -153,6 +153,20 @@ async fn dry_run_shows_what_an_import_stores() {
     for part in ["3 problems, such as in line 3:", "line 4: `version`", "line 6: stream `b`"] {
         assert_has(&error, part);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn log_sorted_by_case_needs_an_option() {
+    let (store, _client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    let log = Input::new(
+        "stream,type,time\na,Closed,2024-12-01T00:00:00Z\nb,Opened,2024-01-01T00:00:00Z\n",
+    );
+    assert_has(&reckon_fails(node, &log.import("--preserve --dry-run")), "1 problem");
+    assert_has(&reckon_fails(node, &log.import("--preserve")), "sort the source by time");
+    assert_eq!(stored(node).await, []);
+    reckon(node, &log.import("--preserve --redate --dry-run"));
+    assert_eq!(reckon(node, &log.import("--preserve --redate")), "2 imported, 0 already stored\n");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -5,6 +5,7 @@ mod erasure;
 mod import_files;
 mod levels;
 pub mod links;
+mod repeated_imports;
 mod schemas;
 mod sweeps;
 mod transfer;

@@ -63,11 +63,13 @@ async fn preserved_import_keeps_every_field() {
     let truncate =
         v1::TruncateRequest { stream_id: "a".to_owned(), before_version: 1, ..Default::default() };
     source.streams().truncate(truncate).await.unwrap();
-    reckon(source, &["export", &file]);
+    assert!(reckon_fails(source, &["export", &file]).contains("--accept-incomplete"));
+    reckon(source, &["export", &file, "--accept-incomplete"]);
     // Its notice does not count as a write.
     reckon(target, &["schema", "register", "T", "--version", "1"]);
     assert_eq!(reckon(target, &["import", &file, "--preserve"]), "9 imported, 0 already stored\n");
     assert_eq!(without_positions(target).await, without_positions(source).await);
+    assert!(reckon_fails(target, &["export", "-"]).contains("--accept-incomplete"));
     assert_eq!(reckon(source, &["import", &file]), "0 imported, 9 already stored\n");
     assert_eq!(reckon(source, &["export", "-", "--type", "U"]).lines().count(), 5);
 }
@@ -108,7 +110,8 @@ async fn export_resumes_only_on_the_same_history() {
     let narrower = reckon_fails(first, &["export", &whole, "--resume", "--prefix", "a"]);
     assert!(narrower.contains("do not select"), "{narrower}");
     reckon(first, &["stream", "delete", "a"]);
-    let notices = reckon_notices(first, &resume);
+    assert!(reckon_fails(first, &resume).contains("--accept-incomplete"));
+    let notices = reckon_notices(first, &[&resume[..], &["--accept-incomplete"]].concat());
     assert!(
         notices.contains("`a` below version 2") && notices.contains("cannot be checked"),
         "{notices}"
@@ -116,7 +119,7 @@ async fn export_resumes_only_on_the_same_history() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn import_reports_gaps_and_another_order() {
+async fn import_reports_gaps_and_refuses_another_order() {
     let ((source, client), (target, _)) = tokio::join!(one_node(&[]), one_node(&[]));
     let (source, target, (_folder, file)) = (&source.nodes[0], &target.nodes[0], new_file());
     append(&client, "a", vec![event("T", "1"); 4]).await;
@@ -125,7 +128,13 @@ async fn import_reports_gaps_and_another_order() {
     fs::write(&file, format!("{}\n{}\n", lines[1], lines[3])).unwrap();
     assert!(reckon_notices(target, &["import", &file]).contains("first version 2 of stream `a`"));
     fs::write(&file, &complete).unwrap();
-    assert!(reckon_notices(target, &["import", &file]).contains("events that follow them"));
+    assert!(
+        reckon_fails(target, &["import", &file]).contains("line 1: stream \"a\" lacks this event")
+    );
+    assert_eq!(
+        reckon(target, &["import", &file, "--accept-out-of-order"]),
+        "2 imported, 2 already stored\n"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -140,7 +149,7 @@ async fn preserved_move_continues_over_removed_events() {
     reckon(source, &["stream", "delete", "cart"]);
     append(&client, "cart", vec![event("T", "3")]).await;
     append(&client, "order", vec![event("T", "0")]).await;
-    reckon(source, &["export", &file, "--resume"]);
+    reckon(source, &["export", &file, "--resume", "--accept-incomplete"]);
     let marked = fs::read_to_string(&file).unwrap();
     fs::write(&file, marked.replace("\"first_readable\":true,", "")).unwrap();
     assert!(reckon_fails(target, &import).contains("--fill-gaps"));
@@ -306,6 +315,6 @@ async fn high_versions_are_preserved_or_refused() {
         assert_eq!(versions, [first, first + 1, first + 2]);
     }
     // With `--preserve`, an event is skipped only if its line has the exact version.
-    reckon(node, &["export", &file]);
+    reckon(node, &["export", &file, "--accept-incomplete"]);
     assert_eq!(reckon(node, &["import", &file, "--preserve"]), "0 imported, 12 already stored\n");
 }

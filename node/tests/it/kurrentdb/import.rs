@@ -26,7 +26,9 @@ const FIRST_TIME_US: u64 = 1_700_000_000_000_000;
 async fn database_is_copied_over_several_runs() {
     let (store, caller) = one_node(&["storage.retention_interval_ms=1000"]).await;
     let (node, (database, url)) = (&store.nodes[0], Database::serve().await);
-    let import = |flags: &[&str]| reckon(node, &[&["import", "--from", &url], flags].concat());
+    let import = |flags: &[&str]| {
+        reckon(node, &[&["import", "--from", &url, "--ignore-acls"], flags].concat())
+    };
     for (stream, revision, kind, data) in [
         ("order-1", 0, "Placed", "{}"),
         ("$ce-order", 0, "$>", "0@order-1"),
@@ -49,15 +51,17 @@ async fn database_is_copied_over_several_runs() {
     database.add("again", 1, "Placed", "{}");
     database.add("$$again", 1, "$metadata", r#"{"$tb":1,"$acl":{"$r":"ops"}}"#);
     database.add("dead", i64::MAX.cast_unsigned(), "$streamDeleted", "");
-    let notices = reckon_notices(node, &["import", "--from", &url]);
-    assert!(notices.contains("deleted 3 streams") && notices.contains("$acl"), "{notices}");
+    assert!(reckon_fails(node, &["import", "--from", &url]).contains("--ignore-acls"));
+    let accepting = ["import", "--from", &url, "--ignore-acls"];
+    let notices = reckon_notices(node, &accepting);
+    assert!(notices.contains("deleted 3 streams"), "{notices}");
 
     let reused = database.add("copy", 0, "Placed", "{}");
     {
         let mut log = database.0.lock();
         log[reused].id = log[0].id.clone();
     }
-    assert!(reckon_fails(node, &["import", "--from", &url]).contains("--replace-reused-ids"));
+    assert!(reckon_fails(node, &accepting).contains("--replace-reused-ids"));
     let finished = import(&["--finish", "--replace-reused-ids"]);
     assert!(
         finished.starts_with("1 imported")

@@ -165,6 +165,11 @@ async fn marten_keeps_tenants_headers_and_tags() {
     );
     assert_eq!((&binary.data[..], &binary.metadata[..]), (&[0xff, 0][..], &[][..]));
     assert_eq!(binary.data_content_type, "application/octet-stream");
+
+    fixture.database.query("ALTER TABLE mt_events ADD is_skipped boolean DEFAULT true").await;
+    for step in ["--dry-run", "--finish"] {
+        fixture.run(&["--preset", "marten", step]).await.check(1, &["that projections skip"]);
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -35,12 +35,12 @@ fn dry_run_has_the_limits_of_the_store() {
 async fn each_problem_is_counted_and_has_an_option() {
     let Some(fixture) = Fixture::start(FAULTY).await else { return };
     let dry_run = fixture.run(&["--query", "TABLE log;", "--dry-run", "-o", "json"]).await;
-    dry_run.check(1, &[r#""findings":{"earlier_time":1,"future_time":1,"missing_time":1,"foreign_id":7,"reused_id":1,"data_not_json":1,"late_beginning":1,"version_gap":1,"invalid_stream":1,"too_large":1},"obstacles":6"#]);
+    dry_run.check(1, &[r#""findings":{"unsorted_time":1,"future_time":1,"missing_time":1,"foreign_id":7,"reused_id":1,"data_not_json":1,"late_beginning":1,"version_gap":1,"invalid_stream":1,"too_large":1},"obstacles":7"#]);
     assert_eq!(fixture.outline().await, "");
 
     let mut arguments = vec!["--query", "TABLE log", "--finish"];
     for (position, option) in
-        [(2, "--replace-reused-ids"), (3, "--fill-gaps"), (4, "--skip-unstorable")]
+        [(2, "--replace-reused-ids"), (3, "--redate"), (3, "--fill-gaps"), (4, "--skip-unstorable")]
     {
         fixture.run(&arguments).await.check(1, &[&format!("error: position {position} "), option]);
         arguments.push(option);
@@ -102,7 +102,10 @@ async fn table_without_positions_keeps_its_versions_in_order() {
         .run(&["--query", "TABLE log", "--follow"])
         .await
         .check(2, &["needs a query with the column `position`"]);
-    fixture.run(&["--query", "TABLE log", "--finish"]).await.check(0, &["5 events compared"]);
+    fixture
+        .run(&["--query", "TABLE log", "--redate", "--finish"])
+        .await
+        .check(0, &["5 events compared"]);
     assert_eq!(fixture.outline().await, "c@0:Undated b@0:Between a@0:First a@1:Second c@1:Dated");
 }
 
@@ -130,7 +133,7 @@ async fn renumbering_keeps_rows_and_both_times() {
         occurred_at timestamptz); INSERT INTO log VALUES (1, 'a', 1, 'T', '2024-01-03Z', NULL),
         (2, 'a', 1, 'T', '2024-01-03Z', NULL), (3, 'a', 1, 'T', '2024-01-01Z', '2023-01-01Z')";
     let Some(fixture) = Fixture::start(table).await else { return };
-    let finish = ["--query", "TABLE log", "--renumber", "--finish"];
+    let finish = ["--query", "TABLE log", "--renumber", "--redate", "--finish"];
     fixture.run(&finish).await.check(0, &["3 events compared"]);
     assert_eq!(fixture.events().await[2].tags, [format!("imported_time_us:{NEW_YEAR_US}")]);
     fixture.database.query("UPDATE log SET time = '2024-01-02Z' WHERE position = 3").await;
@@ -152,10 +155,11 @@ async fn two_tables_share_a_store_by_prefixes() {
     let table = "CREATE TABLE log AS SELECT n AS position, 'a' AS stream, 'T' AS type,
         timestamptz '2024-01-01Z' + n * interval '1 day' AS time FROM generate_series(0, 1) n";
     let Some(fixture) = Fixture::start(table).await else { return };
-    for prefix in ["x-", "y-", "x-"] {
-        let ran =
-            fixture.run(&["--query", "TABLE log", "--stream-prefix", prefix, "--finish"]).await;
-        ran.check(0, &["2 events compared"]);
+    let finish = |prefix| vec!["--query", "TABLE log", "--stream-prefix", prefix, "--finish"];
+    fixture.run(&finish("x-")).await.check(0, &["2 events compared"]);
+    fixture.run(&finish("y-")).await.check(1, &["--redate"]);
+    for arguments in [[finish("y-"), vec!["--redate"]].concat(), finish("x-")] {
+        fixture.run(&arguments).await.check(0, &["2 events compared"]);
     }
     assert_eq!(fixture.outline().await, "x-a@0:T x-a@1:T y-a@0:T y-a@1:T");
     assert_eq!(fixture.events().await[2].occurred_at_us, Some(NEW_YEAR_US.cast_signed()));
@@ -193,7 +197,11 @@ async fn local_times_follow_the_clocks_of_their_zone() {
         INSERT INTO log (time) VALUES ('2024-01-01 01:00'), ('2024-03-31 02:30'), ('2024-07-01 02:00'),
         ('2024-10-27 02:30'), ('2024-10-27 03:00'), (NULL)";
     let Some(fixture) = Fixture::start(table).await else { return };
-    let ran = fixture.run(&["--query", "TABLE log", "--time-zone", "CET", "--finish"]).await;
+    let source = ["--query", "TABLE log", "--time-zone", "CET"];
+    for step in ["--dry-run", "--finish"] {
+        fixture.run(&[&source[..], &[step]].concat()).await.check(1, &["position 2", "--redate"]);
+    }
+    let ran = fixture.run(&[&source[..], &["--redate", "--finish"]].concat()).await;
     ran.check(0, &["2 events, first at position 2: a change of the clocks"]);
     let events = fixture.events().await;
     assert_eq!([events[0].epoch_us, events[2].epoch_us], [NEW_YEAR_US, NEW_YEAR_US + 182 * DAY_US]);
@@ -219,4 +227,47 @@ async fn misplaced_url_keeps_its_password_hidden() {
     for misplaced in [&[url][..], &["--query-file", url], &["--query", "TABLE log", "-e", url]] {
         fixture.run(misplaced).await.check(2, &["<hidden>"]);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn references_and_wrong_units_are_refused() {
+    let table = r#"CREATE TABLE log AS SELECT lo_from_bytea(0, '{"amount": 25}') AS payload"#;
+    let Some(fixture) = Fixture::start(table).await else { return };
+    let select =
+        |column| format!("SELECT 1 AS position, 'a' AS stream, 'T' AS type, {column} FROM log");
+    for (column, code, expected) in [
+        ("payload AS data", 2, "`lo_get(…) AS data`"),
+        ("payload::text AS data", 2, "only the numbers of large objects"),
+        ("payload::int8 AS metadata", 2, "only the numbers of large objects"),
+        ("to_timestamp(1700000) AS time", 1, "its unit is wrong"),
+        ("to_timestamp(1700000000000) AS occurred_at", 1, "its unit is wrong"),
+    ] {
+        for step in ["--dry-run", "--finish"] {
+            fixture.run(&["--query", &select(column), step]).await.check(code, &[expected]);
+        }
+    }
+    fixture.run(&["--query", &select("'7' AS data"), "--dry-run"]).await.check(0, &[]);
+    fixture.run(&["--query", &select("lo_get(payload) AS data"), "--finish"]).await.check(0, &[]);
+    assert_eq!(fixture.events().await[0].data, r#"{"amount": 25}"#);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn dry_run_dates_overtaken_versions_like_the_move() {
+    let table =
+        "CREATE TABLE log (position int, stream text, version int, type text, time timestamptz);
+        INSERT INTO log VALUES (1, 'a', 1, 'T', '2024-01-02Z'), (2, 'a', 0, 'T', '2024-01-01Z')";
+    let Some(fixture) = Fixture::start(table).await else { return };
+    for step in ["--dry-run", "--finish"] {
+        fixture.run(&["--query", "TABLE log", step]).await.check(0, &["has a lower position"]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn pooled_positions_get_advice_that_works() {
+    let table = "CREATE TABLE log (position int, stream text, version int, type text);
+        INSERT INTO log VALUES (1, 'a', 0, 'T'), (20000, 'b', 0, 'T'), (2, 'b', 1, 'T')";
+    let Some(fixture) = Fixture::start(table).await else { return };
+    fixture.run(&["--query", "TABLE log", "--dry-run"]).await.check(1, &["leave out `position`"]);
+    let advised = ["--query", "SELECT stream, version, type FROM log", "--finish"];
+    fixture.run(&advised).await.check(0, &["3 events compared"]);
 }

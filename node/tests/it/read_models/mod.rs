@@ -113,7 +113,7 @@ impl Fixture {
     /// Compares all columns. An export omits the empty ones.
     async fn assert_equals_export(&self, store: &Store) {
         let file = self.folder.path().join(format!("{}.jsonl", uuid::Uuid::new_v4()));
-        reckon(&store.nodes[0], &["export", file.to_str().unwrap()]);
+        reckon(&store.nodes[0], &["export", file.to_str().unwrap(), "--accept-incomplete"]);
         let rows = "SELECT jsonb_strip_nulls(to_jsonb(e) - '{recorded_at,key_id}'::text[] || jsonb_build_object(
             'erased', nullif(erased, false), 'tags', nullif(tags, '{}'),
             'metadata_content_type', CASE WHEN metadata IS NOT NULL THEN metadata_content_type END))

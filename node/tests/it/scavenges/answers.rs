@@ -83,7 +83,7 @@ async fn answers_report_a_removed_beginning() {
             ("count --prefix reused", ""),
             ("cause correlated process", ""),
             ("cause graph --correlation process", ""),
-            ("export -", cut),
+            ("export - --accept-incomplete", "the beginning of streams was removed"),
             ("export - --prefix whole", ""),
         ],
     );

@@ -74,7 +74,7 @@ def test_readers_continue_at_every_old_id(start, mover):
     assert min(new) > 32
     ids = old + new
     reader = start().application_recorder()
-    for after in range(new[-1] + 2):
+    for after in range(new[-1] + 1):
         assert list_ids(pull(reader, after, 3)) == [it for it in ids if it > after][:3]
         assert list_ids(reader.select_notifications(after, 20, stop=22)) == [it for it in old if after <= it <= 22]
     for after in (None, 4, 15, 30, 32, new[0]):
@@ -102,7 +102,8 @@ def test_process_from_before_the_move_writes_afterwards(start, mover):
     factory = start()
     recorder = factory.process_recorder()
     assert recorder.max_notification_id() is None
-    assert pull(recorder, 6) == []
+    with pytest.raises(DataError, match="has not assigned"):
+        pull(recorder, 6)
     with ThreadPoolExecutor() as threads, recorder.subscribe(6) as subscription:
         followed = threads.submit(lambda: [next(subscription).id for _ in range(3)])
         for ids in ((5, 6, 7), (8,)):
@@ -148,6 +149,15 @@ def test_moved_tracking_continues(start, mover, app):
         recorder.insert_events(make_events(uuid4(), 1), tracking=Tracking("Shop", 41))
     ids = recorder.insert_events(make_events(uuid4(), 1), tracking=Tracking("Shop", 42))
     assert list_ids(pull(recorder)) == ids
+
+
+def test_follower_without_events_awaits_its_move(start, mover, app):
+    mover.send(mover.build(f"{app}.moving", "Moving"))
+    recorder = start().process_recorder()
+    with pytest.raises(OperationalError, match="is not finished"):
+        recorder.insert_tracking(Tracking("Shop", 1))
+    mover.finish(0)
+    recorder.insert_tracking(Tracking("Shop", 1))
 
 
 def test_placeholders_and_missing_beginnings_are_reported(start, mover, app):

@@ -67,12 +67,23 @@ def test_deletion_of_the_only_aggregate_is_reported(start, store, order, stream)
     assert recorder.insert_events(make_events(uuid4(), 1)) > ids[1:]
 
 
-def test_subscription_beyond_the_store_fails(start):
+def test_reader_beyond_the_store_fails(start):
     recorder = start().application_recorder()
     (last,) = recorder.insert_events(make_events(uuid4(), 1))
-    assert pull(recorder, last + 1_000_000) == []
+    assert recorder.select_notifications(last + 1_000_000, 10) == []
+    with pytest.raises(DataError, match="has not assigned"):
+        pull(recorder, last + 1_000_000)
     with pytest.raises(DataError, match="has not assigned"):
         next(recorder.subscribe(last + 1_000_000))
+
+
+def test_follower_still_fails_after_store_has_grown(start, empty_url):
+    recorder = start(RECKON_ENDPOINTS=empty_url).application_recorder()
+    (last,) = recorder.insert_events(make_events(uuid4(), 1))
+    for _ in range(2):
+        with pytest.raises(DataError, match="as after a restore"):
+            pull(recorder, last + 2)
+        recorder.insert_events(make_events(uuid4(), 1, 2, 3))
 
 
 def test_foreign_event_is_reported(start, store, order, stream):

@@ -12,6 +12,7 @@ use reckon_api::{Client, Reason, v1};
 use serde::Serialize;
 use tokio::sync::mpsc;
 
+use super::repeats::CheckedStreams;
 use crate::event_json::{Line, Read};
 use crate::failure::Failure;
 use crate::input::lines;
@@ -40,9 +41,14 @@ pub(crate) async fn run(
     let mut read = lines::read_ahead(file, from_line, Line::parse)?;
     let mut report = Report::default();
     let mut progress = ProgressLine::start();
+    let mut checked = CheckedStreams::default();
     let mut carried = None;
     loop {
-        let (group, rest) = next_group(&mut read, carried.take()).await;
+        let (mut group, mut rest) = next_group(&mut read, carried.take()).await;
+        if let Some((index, failure)) = checked.find_doubtful(client, &group.lines).await {
+            rest = Rest::Failure((group.lines[index].line, failure));
+            group.lines.truncate(index);
+        }
         if !group.is_empty() {
             report.append(client, group).await?;
             progress.show(|| format!("events appended: {}", report.events));

@@ -1,6 +1,7 @@
 //! `reckon append`: appends one event from arguments. With `--file`, the module `file` appends many.
 
 mod file;
+mod repeats;
 
 use reckon_api::client::Error;
 use reckon_api::{Client, v1};
@@ -83,7 +84,7 @@ pub struct Append {
 
     /// Append many events: JSON lines or a JSON array from a file, or from standard input with -. Each line has `stream`, `type` and
     /// `data`, and optionally the other fields that `read --output json` prints. If the lines have an `event_id`, the
-    /// import can be repeated, and appends only the events that are missing or were removed.
+    /// command can be repeated, and appends only the missing events.
     #[arg(
         long,
         short,

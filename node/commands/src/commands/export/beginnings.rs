@@ -5,7 +5,7 @@ use std::io::{self, BufRead};
 
 use futures::TryStreamExt as _;
 use reckon_api::v1::filter_term::Kind;
-use reckon_api::{Client, v1};
+use reckon_api::{Client, Reason, v1};
 
 use super::history::Exported;
 use crate::failure::Failure;
@@ -77,4 +77,37 @@ impl Beginnings {
             )
         }))
     }
+}
+
+/// Whether the read selects all events of a stream, or none.
+pub fn selects_whole_streams(selected: &v1::ReadAllRequest) -> bool {
+    let mut terms = selected.filter.iter().flat_map(|filter| &filter.terms);
+    !terms.any(|term| {
+        matches!(
+            term.kind,
+            Some(Kind::Types(_) | Kind::Tags(_) | Kind::Query(_) | Kind::Expression(_))
+        )
+    })
+}
+
+/// Whether the stream of this first readable event has lost earlier ones since its last deletion. A read of several
+/// streams does not report a beginning that an import has left out.
+pub async fn lacks_beginning(client: &Client, first: &v1::Event) -> Result<bool, Failure> {
+    let stream_id = first.stream_id.clone();
+    let request = v1::ReadRequest { stream_id, limit: 1, ..v1::ReadRequest::default() };
+    match client.read(request).await {
+        Ok(events) => Ok(events.header().removed.is_some_and(|it| !it.deleted)),
+        Err(error) if error.reason() == Some(Reason::EventsMissing) => Ok(true),
+        Err(error) => Err(error.into()),
+    }
+}
+
+/// `first` is the first readable event of such a stream.
+pub fn describe_lack(first: Option<&v1::Event>) -> String {
+    let example = first
+        .map_or_default(|it| format!(" (`{}` begins at version {})", it.stream_id, it.version));
+    format!(
+        "the beginning of streams was removed{example}. An export has neither these events nor the snapshots and \
+         archives that replace them"
+    )
 }

@@ -34,6 +34,9 @@ pub struct Import {
     /// Continue after an event that Reckon cannot store, and report it. An erased event keeps its version.
     #[arg(long)]
     skip_unstorable: bool,
+    /// Where times are kept: accept a time that is long before that of an earlier event. Reads by time then use the later one.
+    #[arg(long)]
+    redate: bool,
 }
 
 impl Import {
@@ -41,6 +44,7 @@ impl Import {
         let rules = Rules {
             replace_reused_ids: self.replace_reused_ids,
             skip_unstorable: self.skip_unstorable,
+            redate: self.redate,
             ..Rules::default()
         };
         let source = self.kurrentdb.from.as_deref().or(self.file.name()).unwrap_or_default();

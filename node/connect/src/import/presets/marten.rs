@@ -73,10 +73,6 @@ pub async fn select(session: &Session, table: &FoundTable) -> Result<Selection, 
             optional("is_archived", "e.is_archived", "false"),
             "archived events, which become ordinary ones",
         ),
-        (
-            optional("is_skipped", "e.is_skipped", "false"),
-            "events that projections skip, which become ordinary ones",
-        ),
     ];
     let counts = kinds.iter().map(|(is, _)| format!("count(*) FILTER (WHERE {is})"));
     let texts = kinds.iter().map(|(_, text)| format!("'{text}'"));
@@ -86,7 +82,19 @@ pub async fn select(session: &Session, table: &FoundTable) -> Result<Selection, 
         counts.collect::<Vec<_>>().join(", "),
         texts.collect::<Vec<_>>().join(", ")
     );
-    Ok(Selection { query, first_version: Some(1), remarks: vec![remark], ..Selection::default() })
+    let obstacle = table.has("is_skipped").then(|| {
+        format!(
+            "SELECT 'the table has events that projections skip, which would become ordinary ones: ' || count(*) \
+             FROM {path} WHERE is_skipped HAVING count(*) > 0"
+        )
+    });
+    Ok(Selection {
+        query,
+        first_version: Some(1),
+        remarks: vec![remark],
+        obstacle,
+        ..Selection::default()
+    })
 }
 
 /// Joins the tags of a table as `t{number}.tags`.

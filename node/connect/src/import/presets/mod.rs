@@ -23,6 +23,8 @@ pub struct Selection {
     pub first_version: Option<i64>,
     /// Queries that return a notice if the source has something that a move treats specially.
     remarks: Vec<String>,
+    /// A query that returns the reason if the preset would give the events another meaning.
+    obstacle: Option<String>,
     application: Option<Application>,
 }
 
@@ -63,6 +65,15 @@ impl Selection {
             }
         }
         Ok(())
+    }
+
+    pub async fn check_movable(&self, session: &Session) -> Result<(), MoveError> {
+        let Some(obstacle) = &self.obstacle else { return Ok(()) };
+        let Some(row) = session.query(obstacle, &[]).await?.pop() else { return Ok(()) };
+        Err(Kind::Refused.with(row.try_get::<_, &str>(0)?).hint(
+            "--dry-run prints the query of the preset; run it with --query-file, unchanged to keep these events, or \
+             with a filter and --fill-gaps to leave them out",
+        ))
     }
 
     /// Copies what the application needs beside its events. `last` is the highest position.

@@ -4,6 +4,7 @@
 use reckon_api::{Client, v1};
 use reckon_import::{Loader, Place, Row, RowTime, Rules, Versions};
 use serde_json::json;
+use tokio_postgres::types::Type;
 
 use super::super::columns::escape;
 use super::super::error::MoveError;
@@ -39,8 +40,8 @@ pub fn select(table: &FoundTable) -> Selection {
     let path = &table.path;
     let name = table.name.strip_suffix("_tt_main").unwrap_or(&table.name);
     let name = name.strip_suffix("_events").unwrap_or(name);
-    // With a hyphen, the prefix of one application could select the streams of another.
-    let prefix = name.replace('-', "_");
+    let application = Application::named(name, &table.schema);
+    let prefix = &application.prefix;
     let query = if table.has("notification_id") {
         format!(
             "SELECT notification_id AS position, originator_id AS stream, originator_version AS version,
@@ -58,15 +59,19 @@ pub fn select(table: &FoundTable) -> Selection {
                     WHEN tags = ARRAY(SELECT DISTINCT tag COLLATE \"C\" FROM unnest(tags) tag ORDER BY 1) THEN ''
                     ELSE ',\"tags\":' || to_json(tags)::text END || '}}' AS metadata
             FROM {path}",
-            escape(&prefix)
+            escape(prefix)
         )
     };
     let stream_prefix = format!("{prefix}-");
-    let application = Application { name: name.to_owned(), prefix, schema: table.schema.clone() };
     Selection { query, stream_prefix, application: Some(application), ..Selection::default() }
 }
 
 impl Application {
+    fn named(name: &str, schema: &str) -> Self {
+        // With a hyphen, the prefix of one application could select the streams of another.
+        Self { name: name.to_owned(), prefix: name.replace('-', "_"), schema: schema.to_owned() }
+    }
+
     /// Stores the tracking records, and last the highest notification id. Only then the application may append.
     pub async fn hand_over(
         &self,
@@ -96,13 +101,35 @@ impl Application {
                 rows.push(self.mark(&format!("tracking-{upstream}"), "Tracked", id));
             }
         }
-        rows.extend(last.map(|id| self.mark("moved", "Moved", id)));
+        for follower in self.find_followers(session).await? {
+            rows.push(follower.mark("moving", "Moving", 0));
+        }
+        rows.push(self.mark("moved", "Moved", last.unwrap_or_default()));
         // These keep the store open for the tables of further applications.
         let rules = Rules { versions: Versions::Whole, ..Rules::default() };
         let mut loader = Loader::new(client, rules, print_notice);
         // The loader then takes the time of the store's last event, and so delays no event of another table.
         loader.begin_at(1);
         Ok(loader.store(&mut rows).await?)
+    }
+
+    /// The applications of the schema that have processed notifications of this one. The mark keeps them from starting
+    /// without their tracking records.
+    async fn find_followers(&self, session: &Session) -> Result<Vec<Self>, MoveError> {
+        let mut tables = list_tables(session, None, &["%\\_tracking", "%\\_events"]).await?;
+        tables.retain(|table| table.schema == self.schema);
+        let mut followers = Vec::new();
+        for table in tables.iter().filter(|table| table.has("application_name")) {
+            let Some(name) = table.name.strip_suffix("_tracking") else { continue };
+            let has_events = tables.iter().any(|it| it.name.strip_suffix("_events") == Some(name));
+            let statement =
+                format!("SELECT 1 FROM {} WHERE lower(application_name) = $1 LIMIT 1", table.path);
+            let values = [(&self.name as _, Type::TEXT)];
+            if has_events && !session.query(&statement, &values).await?.is_empty() {
+                followers.push(Self::named(name, &table.schema));
+            }
+        }
+        Ok(followers)
     }
 
     fn mark(&self, stream: &str, event_type: &str, notification_id: i64) -> Row {

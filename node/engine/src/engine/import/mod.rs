@@ -47,7 +47,7 @@ pub struct Imported {
     /// The position after the last of these events.
     pub(super) next_position: u64,
     /// The time of the last of these events, in microseconds since 1970 UTC.
-    epoch_us: u64,
+    pub(super) epoch_us: u64,
 }
 
 impl Imported {

@@ -70,6 +70,7 @@ impl ArchivesService {
             let mut rest =
                 self.archiver.download(&archive.entry, from, deadline).await.or_status()?;
             while !rest.is_finished() {
+                let continues = !page_token.is_empty() || page.restored + page.skipped > 0;
                 let (target, archived) = (target_stream_id.clone(), rest.take_page());
                 let prepared = admission::read_state(member, deadline, move |reader| {
                     Ok(Restored::of(reader, &target, archived))
@@ -78,8 +79,10 @@ impl ArchivesService {
                     prepared.await??;
                 let mut after_new = is_in_target.iter().skip_while(|is| page.restored == 0 && **is);
                 page.out_of_order |= is_late || after_new.any(|is_in_target| *is_in_target);
-                let outcome =
-                    self.importer.restore_events(&leading, &target_stream_id, events).await?;
+                let outcome = self
+                    .importer
+                    .restore_events(&leading, &target_stream_id, events, continues)
+                    .await?;
                 page.renamed += renamed;
                 page.erased += erased;
                 page.restored += outcome.imported;

@@ -10,9 +10,7 @@ use reckon_engine::engine::import::{
     IMPORT_EVENTS_MAX, ImportCommand, ImportEvent, ImportMode, ImportOutcome,
 };
 use reckon_engine::engine::keys::{KeyLookUp as _, Keys};
-use reckon_engine::engine::{
-    Command, Outcome, ReadError, RecordedEvent, Refusal, StateReader, with_schema_revision,
-};
+use reckon_engine::engine::{Command, Outcome, RecordedEvent, Refusal, with_schema_revision};
 use reckon_engine::event::{EventDraft, KeyId, RecordView, encode_record};
 use reckon_requests::admission::{Admission, read_state};
 use reckon_requests::forward::deadline_exceeded;
@@ -23,56 +21,57 @@ use reckon_requests::wire::schema::violation_status;
 use reckon_requests::{deadline, outcome_or_status, wire};
 use tonic::Status;
 
-/// The events of one command, before the leader encrypts them.
+use super::selection::{Candidates, Selected};
+
+/// The events of one request.
 #[derive(Debug)]
 pub(super) struct Batch {
-    mode: ImportMode,
-    events: Vec<ImportEvent>,
+    candidates: Candidates,
     /// The name of the key that each event had in its old store. Absent or empty: the event may be stored plain.
     old_keys: Vec<String>,
 }
 
 impl Batch {
     pub fn of_request(request: v1::ImportRequest) -> Result<Self, Status> {
-        let events = wire::import_events(&request)?;
         let mode = match (request.preserve, request.whole_streams) {
             (true, true) => ImportMode::PreserveWhole,
             (true, false) => ImportMode::Preserve,
             (false, _) => ImportMode::Append,
+        };
+        let candidates = Candidates {
+            mode,
+            events: wire::import_events(&request)?,
+            source_times_us: request.events.iter().map(|event| event.epoch_us).collect(),
+            preceding: wire::preceding_event_ids(&request)?,
+            accept_incomplete: request.accept_incomplete,
+            accept_out_of_order: request.accept_out_of_order,
         };
         let old_keys = if request.allow_plain {
             Vec::new()
         } else {
             request.events.into_iter().map(|event| event.encryption_key).collect()
         };
-        Ok(Self { mode, events, old_keys })
+        Ok(Self { candidates, old_keys })
     }
 
-    /// The indexes of the events that are not stored. Schemas and keys may have changed since the others were stored.
-    fn find_new(&self, reader: &StateReader) -> Result<Result<Vec<usize>, Refusal>, ReadError> {
-        let mut new = Vec::with_capacity(self.events.len());
-        let ids: Vec<_> = self.events.iter().map(|it| it.event().event_id.into_bytes()).collect();
-        let possible = reader.select_possible_ids(&ids)?;
-        for (index, (event, id)) in self.events.iter().zip(&ids).enumerate() {
-            if possible.binary_search(id).is_err() {
-                new.push(index);
-                continue;
-            }
-            let event_id = event.event().event_id;
-            match reader.event_for(event.record.stream_id(), event_id)? {
-                None => new.push(index),
-                Some(recorded) if event.repeats(&recorded, self.mode) => {}
-                Some(_) => return Ok(Err(Refusal::EventIdReused { event_id })),
-            }
-        }
-        Ok(Ok(new))
+    fn of_archive(events: Vec<ImportEvent>, continues: bool) -> Self {
+        let candidates = Candidates {
+            mode: ImportMode::Restore,
+            source_times_us: events.iter().map(|event| event.epoch_us).collect(),
+            events,
+            preceding: BTreeMap::new(),
+            // The target has the events before these, so no removal has reached them.
+            accept_incomplete: continues,
+            accept_out_of_order: true,
+        };
+        Self { candidates, old_keys: Vec::new() }
     }
 
     /// The names of the keys that the new events need.
     fn key_names(&self, new: &[usize], keys: &Keys) -> Result<BTreeSet<String>, Status> {
         let mut names = BTreeSet::new();
         for &index in new {
-            let event = &self.events[index];
+            let event = &self.candidates.events[index];
             if event.event().key_id.is_some() {
                 continue;
             }
@@ -99,11 +98,13 @@ impl Importer {
     }
 
     /// Appends archived events to a stream, with their ids and keys. Skips those that the stream already has.
+    /// `continues`: earlier events of the same restore were accepted.
     pub async fn restore_events(
         &self,
         leading: &Leading,
         stream_id: &str,
         archived: Vec<RecordedEvent>,
+        mut continues: bool,
     ) -> Result<ImportOutcome, Status> {
         let mut total = ImportOutcome::default();
         let mut archived = archived.into_iter();
@@ -118,8 +119,8 @@ impl Importer {
             if events.is_empty() {
                 return Ok(total);
             }
-            let batch = Batch { mode: ImportMode::Restore, events, old_keys: Vec::new() };
-            let outcome = self.import(leading, batch).await?;
+            let outcome = self.import(leading, Batch::of_archive(events, continues)).await?;
+            continues = true;
             total.imported += outcome.imported;
             total.skipped += outcome.skipped;
         }
@@ -129,38 +130,44 @@ impl Importer {
         &self,
         leading: &Leading,
         batch: Batch,
-    ) -> Result<ImportOutcome, Status> {
+    ) -> Result<v1::ImportResponse, Status> {
         let _slot = self.admission.appends().enter()?;
         let batch = Arc::new(batch);
         loop {
             let attempt = Box::pin(self.try_import(leading, &batch));
             let ended = tokio::time::timeout_at(leading.deadline, attempt).await;
-            if let Some(imported) = ended.map_err(|_elapsed| deadline_exceeded())?? {
-                let skipped = batch.events.len() as u64 - imported;
-                self.admission.metrics().imports().count_events(imported, skipped);
-                return Ok(ImportOutcome { imported, skipped });
+            if let Some(answer) = ended.map_err(|_elapsed| deadline_exceeded())?? {
+                self.admission.metrics().imports().count_events(answer.imported, answer.skipped);
+                return Ok(answer);
             }
             deadline::pause_or_give_up(leading.deadline, deadline_exceeded()).await?;
         }
     }
 
-    /// Returns the number of stored events; `None` if schemas or keys have changed meanwhile.
+    /// Returns `None` if schemas or keys have changed meanwhile.
     async fn try_import(
         &self,
         leading: &Leading,
         batch: &Arc<Batch>,
-    ) -> Result<Option<u64>, Status> {
+    ) -> Result<Option<v1::ImportResponse>, Status> {
         let (member, shared) = (&leading.member, Arc::clone(batch));
-        let new =
-            read_state(member, leading.deadline, move |reader| shared.find_new(reader)).await?;
-        let new = new.map_err(|refusal| wire::refusal_status(&refusal))?;
+        let selecting =
+            read_state(member, leading.deadline, move |reader| shared.candidates.select(reader));
+        let Selected { new, removed } = selecting.await??;
+        let candidates = &batch.candidates;
+        let answer = |imported| v1::ImportResponse {
+            imported,
+            skipped: candidates.events.len() as u64 - imported,
+            removed,
+            ended_preservation: false,
+        };
         if new.is_empty() {
-            return Ok(Some(0));
+            return Ok(Some(answer(0)));
         }
         let schemas = member.reader().schemas();
-        if batch.mode != ImportMode::Restore {
+        if candidates.mode != ImportMode::Restore {
             let records: Vec<_> =
-                new.iter().map(|&index| batch.events[index].record.clone()).collect();
+                new.iter().map(|&index| candidates.events[index].record.clone()).collect();
             let rejected =
                 self.preparer.validate(member, &schemas, &records, leading.deadline).await?;
             if let Some(first) = rejected.first() {
@@ -168,11 +175,11 @@ impl Importer {
             }
         }
         let events = self.encrypt_imported(leading, batch, &new).await?;
-        let command = Command::Import(ImportCommand { mode: batch.mode, events });
+        let command = Command::Import(ImportCommand { mode: candidates.mode, events });
         let command = with_schema_revision(&command.encode(), schemas.revision());
         match member.proposer().propose(command).await {
             Ok(Outcome::Refused(Refusal::Outdated)) => Ok(None),
-            Ok(Outcome::Import(outcome)) => Ok(Some(outcome.imported)),
+            Ok(Outcome::Import(outcome)) => Ok(Some(answer(outcome.imported))),
             other => Err(outcome_or_status(other).err().unwrap_or_else(wire::outcome_mismatch)),
         }
     }
@@ -190,7 +197,7 @@ impl Importer {
         let data_keys = self.preparer.encrypter().data_keys(member, names, deadline).await;
         let mut live: BTreeMap<_, _> = new
             .iter()
-            .filter_map(|&index| Some((batch.events[index].event().key_id?, false)))
+            .filter_map(|&index| Some((batch.candidates.events[index].event().key_id?, false)))
             .collect();
         if !live.is_empty() {
             let reading = read_state(member, deadline, move |reader| {
@@ -200,7 +207,7 @@ impl Importer {
         }
         let mut events = Vec::with_capacity(new.len());
         for &index in new {
-            let event = &batch.events[index];
+            let event = &batch.candidates.events[index];
             let record = match (event.event().key_id, keys.key_name_of(event.record.stream_id())) {
                 (Some(id), _) if !live[&id] => erased_record(event),
                 (None, Some(name)) => data_keys[name].clone()?.encrypt_record(&event.record),

@@ -1,6 +1,7 @@
 //! `reckon.v1.Transfer`: imports. The leader executes them; other nodes forward them.
 
 mod importer;
+mod selection;
 
 use std::sync::Arc;
 
@@ -8,7 +9,6 @@ use importer::Batch;
 pub(super) use importer::Importer;
 use reckon_api::v1;
 use reckon_engine::engine::FeatureLevel;
-use reckon_engine::engine::import::ImportOutcome;
 use reckon_requests::leading::{Leading, Router};
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::{leader_handlers, serve};
@@ -44,8 +44,8 @@ impl TransferService {
         }
         let ends_preservation = !request.preserve && leading.member.reader().is_preserving();
         let batch = leading.member.offload().run(move || Batch::of_request(request)).await?;
-        let ImportOutcome { imported, skipped } = self.importer.import(&leading, batch).await?;
-        let ended_preservation = ends_preservation && imported > 0;
-        Ok(v1::ImportResponse { imported, skipped, ended_preservation })
+        let answer = self.importer.import(&leading, batch).await?;
+        let ended_preservation = ends_preservation && answer.imported > 0;
+        Ok(v1::ImportResponse { ended_preservation, ..answer })
     }
 }

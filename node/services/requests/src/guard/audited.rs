@@ -35,7 +35,7 @@ audited! {
     DeleteRequest {}
     TombstoneRequest {}
     ReleaseRequest {}
-    ImportRequest { preserve, allow_plain }
+    ImportRequest { preserve, allow_plain, accept_incomplete }
     TruncateRequest { before_version }
     DeleteSnapshotsRequest { which: as_text, force }
     ScavengeRequest {

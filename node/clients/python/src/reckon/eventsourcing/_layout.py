@@ -42,6 +42,11 @@ class Layout:
         return f"{self.name}.moved"
 
     @property
+    def moving_stream(self) -> str:
+        """Exists if an upstream application is moved, and this one has followed it in the old database."""
+        return f"{self.name}.moving"
+
+    @property
     def dcb_stream(self) -> str:
         """Also the tag that limits an append condition to this application."""
         return f"{self.name}-dcb"

@@ -69,7 +69,7 @@ class Numbering:
     def require_offset(self) -> int:
         """Returns the offset for new events. Raises `OperationalError` during a move."""
         state = self._load_state()
-        if isinstance(state, _Moving):
+        if isinstance(state, _Moving) or (isinstance(state, _Unused) and self._awaits_move()):
             raise OperationalError(
                 f"the move of the application {self._layout.name!r} is not finished, so it cannot write; "
                 "stop its writers on the old database, and run `reckon-connect import --finish`"
@@ -104,6 +104,13 @@ class Numbering:
         # The id may belong to an event that has yet to be moved.
         return min(position, state.next_position) if isinstance(state, _Unused) else position
 
+    def find_appended_position(self, notification_id: int) -> int | None:
+        """Returns the position of an id. `None`: the id is of the old database, or may be."""
+        state = self._load_state()
+        if isinstance(state, _Moving) or notification_id <= state.offset:
+            return None
+        return notification_id - state.offset - 1
+
     def remember(self, record: Record) -> None:
         """Saves the search when a reader continues after this event."""
         if record.notification_id is not None and record.offset is None:
@@ -123,6 +130,9 @@ class Numbering:
         if last and (last.position >= moved_end or last.id > offset):
             return _Moving(last)
         return _Unused(offset, moved_end, reads[0].next_position or 0)
+
+    def _awaits_move(self) -> bool:
+        return self._client.stream_version(self._layout.moving_stream) >= 0 and not self._read_markers()
 
     def _read_markers(self) -> list[tuple[int, int]]:
         """Returns the highest old id and the position of each marker."""

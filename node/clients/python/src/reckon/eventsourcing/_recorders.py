@@ -75,7 +75,11 @@ class ReckonApplicationRecorder(ReckonAggregateRecorder, ApplicationRecorder):
         inclusive_of_start: bool = True,
     ) -> Sequence[Notification]:
         after = start - 1 if start is not None and inclusive_of_start else start
-        return self._storage.sequence.select(self._select_topics(topics), after, stop, limit)
+        selection = self._select_topics(topics)
+        # A follower names the last id that it has processed. Any other start is only a bound.
+        if not inclusive_of_start:
+            self._storage.sequence.check_processed(selection, start)
+        return self._storage.sequence.select(selection, after, stop, limit)
 
     @convert_errors()
     def max_notification_id(self) -> int | None:

@@ -8,13 +8,15 @@ from dataclasses import dataclass
 from eventsourcing.persistence import DataError
 
 import reckon
-from reckon._core.log import log, warn_throttled
+from reckon._core.log import log
 
 from ._connection import convert_errors
+from ._history import History
 from ._layout import REMOVED_BEFORE_IMPORT, SKIPPED_AT_IMPORT, Record, describe_unusable
 from ._numbering import Numbering, read_pages
 
 SKIP_MISSING = "RECKON_SKIP_MISSING_NOTIFICATIONS"
+_LOST_IDS = "the reader has processed ids that this store has not assigned to the same events, as after a restore"
 
 
 @dataclass(frozen=True)
@@ -40,7 +42,7 @@ class Selection[T]:
 
     def report_incomplete(self, report: reckon.IncompleteError) -> None:
         if report.future_positions:
-            self.on_missing("the reader has processed ids that this store has not assigned, as after a restore")
+            self.on_missing(_LOST_IDS)
         else:
             self.on_missing(str(report))
 
@@ -63,18 +65,21 @@ class LossPolicy:
         log.warning("%s", message)
 
     def report_doubt(self) -> None:
-        warn_throttled(
-            f"notifications of the application {self.application!r} may be missing",
-            "the store cannot tell whether removed events were selected",
-        )
+        self.report_missing("the store cannot tell whether removed events were selected")
 
 
 class ApplicationSequence:
     """Each reader gets the selected events whose ids are above `after`."""
 
-    def __init__(self, client: reckon.Client, numbering: Numbering) -> None:
+    def __init__(self, client: reckon.Client, numbering: Numbering, history: History) -> None:
         self._client = client
         self._numbering = numbering
+        self._history = history
+
+    def check_processed[T](self, selection: Selection[T], notification_id: int | None) -> None:
+        """Reports a loss if the reader has processed an event that is not of this store."""
+        if notification_id and self._history.is_lost(notification_id):
+            selection.on_missing(_LOST_IDS)
 
     def select[T](self, selection: Selection[T], after: int | None, stop: int | None, limit: int) -> list[T]:
         """Returns at most `limit` events, up to the id `stop`."""
@@ -93,6 +98,7 @@ class ApplicationSequence:
                 break
         if last:
             self._numbering.remember(last)
+            self._history.remember(last)
         return items
 
     def iterate[T](self, selection: Selection[T], after: int | None, stop: int) -> Iterator[T]:

@@ -8,6 +8,7 @@ from eventsourcing.persistence import IntegrityError, StoredEvent, Tracking
 import reckon
 
 from ._aggregates import Aggregates
+from ._history import History
 from ._layout import NOTIFICATION_OFFSET, ORIGINATOR_VERSION, Layout, build_event, compute_id
 from ._numbering import Numbering
 from ._sequence import ApplicationSequence, LossPolicy
@@ -22,7 +23,7 @@ class Storage:
         self.layout = layout
         self.losses = losses
         self.numbering = Numbering(client, layout)
-        self.sequence = ApplicationSequence(client, self.numbering)
+        self.sequence = ApplicationSequence(client, self.numbering, History(client, layout, self.numbering))
         self.aggregates = Aggregates(client, layout)
         self.tracking = TrackingStreams(client, layout)
 

@@ -9,23 +9,38 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ImportRequest(_message.Message):
-    __slots__ = ("events", "preserve", "allow_plain", "whole_streams")
+    __slots__ = ("events", "preserve", "allow_plain", "whole_streams", "preceding_event_ids", "accept_incomplete", "accept_out_of_order")
+    class PrecedingEventIdsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: str
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     PRESERVE_FIELD_NUMBER: _ClassVar[int]
     ALLOW_PLAIN_FIELD_NUMBER: _ClassVar[int]
     WHOLE_STREAMS_FIELD_NUMBER: _ClassVar[int]
+    PRECEDING_EVENT_IDS_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_OUT_OF_ORDER_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[_event_pb2.Event]
     preserve: bool
     allow_plain: bool
     whole_streams: bool
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., preserve: _Optional[bool] = ..., allow_plain: _Optional[bool] = ..., whole_streams: _Optional[bool] = ...) -> None: ...
+    preceding_event_ids: _containers.ScalarMap[str, str]
+    accept_incomplete: bool
+    accept_out_of_order: bool
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., preserve: _Optional[bool] = ..., allow_plain: _Optional[bool] = ..., whole_streams: _Optional[bool] = ..., preceding_event_ids: _Optional[_Mapping[str, str]] = ..., accept_incomplete: _Optional[bool] = ..., accept_out_of_order: _Optional[bool] = ...) -> None: ...
 
 class ImportResponse(_message.Message):
-    __slots__ = ("imported", "skipped", "ended_preservation")
+    __slots__ = ("imported", "skipped", "ended_preservation", "removed")
     IMPORTED_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
     ENDED_PRESERVATION_FIELD_NUMBER: _ClassVar[int]
+    REMOVED_FIELD_NUMBER: _ClassVar[int]
     imported: int
     skipped: int
     ended_preservation: bool
-    def __init__(self, imported: _Optional[int] = ..., skipped: _Optional[int] = ..., ended_preservation: _Optional[bool] = ...) -> None: ...
+    removed: int
+    def __init__(self, imported: _Optional[int] = ..., skipped: _Optional[int] = ..., ended_preservation: _Optional[bool] = ..., removed: _Optional[int] = ...) -> None: ...

@@ -50,6 +50,9 @@ class TransferServicer:
         """Appends events in their order. Skips each event that is already stored, so a request can be repeated and may
         overlap earlier ones. An id that is stored with other content is refused with `EVENT_ID_REUSED`. A refused request
         stores no event.
+
+        An event that its stream has had is skipped also after its removal. If the store cannot tell that any more, the request
+        is refused with `EVENTS_MISSING`.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')

@@ -12,7 +12,7 @@ use super::record::{Dialect, Record, Value};
 use super::times::parse_time;
 use super::values::{parse_flag, parse_name, parse_tags, parse_whole};
 use crate::arguments::time::check_microseconds;
-use crate::event_json::payload_bytes;
+use crate::event_json::{PRINTED_KEYS, payload_bytes};
 
 /// A record whose columns have a meaning.
 pub struct Cells<'a> {
@@ -96,7 +96,7 @@ impl<'a> Cells<'a> {
         let time_us = self.get(as_text, |value| parse_time(&value.text()?, self.options))?;
         let number: Option<i64> = self.get(as_number, parse_whole)?;
         // A stored event may have any time.
-        let is_printed = ["position", "epoch_us"].iter().all(|key| self.record.find(key).is_some());
+        let is_printed = PRINTED_KEYS.iter().all(|key| self.record.find(key).is_some());
         if let Some(number) =
             number.and_then(|it| u64::try_from(it).ok()).filter(|_| is_stored && !is_printed)
         {

@@ -57,6 +57,7 @@ impl<'a> Converter<'a> {
     }
 
     pub fn convert_export(&self, exported: Line, line: u64) -> Result<Entry, Fault> {
+        exported.check_times().map_err(Fault::Invalid)?;
         let follows_removal = exported.is_first_readable();
         let mut event = exported.into_recorded().map_err(Fault::Invalid)?;
         if self.options.renumber {

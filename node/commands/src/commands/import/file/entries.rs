@@ -22,6 +22,8 @@ pub struct Reading {
     pub from_line: u64,
     /// The option `--preserve`.
     pub preserves: bool,
+    /// The option `--redate`.
+    pub redates: bool,
     pub options: ReadOptions,
 }
 
@@ -44,7 +46,7 @@ type Read = (u64, Option<Result<Entry, Fault>>);
 
 impl<'a, R: BufRead> Entries<'a, R> {
     pub fn new(input: R, reading: &'a Reading) -> Result<Self, FaultAt> {
-        let Reading { file, from_line, preserves, options } = reading;
+        let Reading { file, from_line, preserves, options, .. } = reading;
         let source = match Syntax::detect(input, file, *from_line, options)? {
             (Syntax::Json, input) => Source::Json(Records::new(input, LINE_BYTES_MAX)),
             (Syntax::Table(style), input) => Source::Table(Table::new(input, style)),

@@ -12,6 +12,7 @@ mod dry_run;
 mod entries;
 mod fault;
 mod field;
+mod held;
 mod history;
 mod layout;
 mod limits;
@@ -26,6 +27,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod time_format;
+mod time_order;
 mod times;
 mod values;
 mod versions;
@@ -34,6 +36,7 @@ use reckon_api::Client;
 use reckon_import::{Rules, Versions};
 
 use self::entries::Reading;
+use self::held::HeldStreams;
 use self::options::ReadOptions;
 use crate::failure::Failure;
 use crate::output::Output;
@@ -56,6 +59,15 @@ pub struct FromFile {
     /// Accept events that were encrypted, also for streams that this store does not encrypt.
     #[arg(long)]
     allow_plain: bool,
+    /// Count a line as stored if the store cannot tell whether it has removed its event.
+    #[arg(long, conflicts_with_all = ["from", "accept_incomplete"])]
+    skip_removed: bool,
+    /// Compare only with readable events, and so store removed events again.
+    #[arg(long, conflicts_with_all = ["from", "preserve"])]
+    accept_incomplete: bool,
+    /// Append a new event although its stream has events that follow it in the file.
+    #[arg(long, conflicts_with_all = ["from", "preserve"])]
+    accept_out_of_order: bool,
     /// Start at this line of the file.
     #[arg(long, value_name = "LINE", default_value_t = 1, hide_default_value = true)]
     from_line: u64,
@@ -81,24 +93,31 @@ impl FromFile {
             let field = choices[index].field.name();
             return Err(Failure::usage(format!("--column names the field `{field}` twice")));
         }
+        if rules.redate && !self.preserve {
+            return Err(Failure::usage("--redate has no effect without --preserve"));
+        }
         let rules = Rules {
             versions: if self.preserve { Versions::Preserved } else { Versions::Assigned },
             fill_gaps: self.fill_gaps,
             allow_plain: self.allow_plain,
+            accept_incomplete: self.accept_incomplete,
+            accept_out_of_order: self.accept_out_of_order,
             ..rules
         };
         if self.dry_run {
-            dry_run::run(&self.reading(), rules, output)
+            dry_run::run(&self.reading(rules.redate), rules, output)
         } else {
-            store::run(&self.reading(), rules, client, output).await
+            let held = HeldStreams::new(self.skip_removed);
+            store::run(&self.reading(rules.redate), rules, held, client, output).await
         }
     }
 
-    fn reading(&self) -> Reading {
+    fn reading(&self, redates: bool) -> Reading {
         Reading {
             file: self.file.clone().expect("clap requires a file without --from"),
             from_line: self.from_line,
             preserves: self.preserve,
+            redates,
             options: self.options.clone(),
         }
     }

@@ -1,12 +1,13 @@
 //! Stores the events of a file, in the order of its lines.
 
-use reckon_api::{Client, v1};
+use reckon_api::{Client, Reason, v1};
 use reckon_import::limits::{REQUEST_BYTES, REQUEST_EVENTS_MAX};
 use reckon_import::{ImportError, Loader, Place, Report, Row, Rules, Stop};
 
 use super::convert::Entry;
 use super::entries::Reading;
 use super::fault::{Fault, FaultAt};
+use super::held::{HeldStreams, Passage};
 use super::passes::read_ahead;
 use super::remarks::Remarks;
 use super::versions::{may_count_from_one, refuse_first_version};
@@ -17,6 +18,7 @@ use crate::output::{Output, print_notice};
 pub async fn run(
     reading: &Reading,
     rules: Rules,
+    held: HeldStreams,
     client: &Client,
     output: &mut Output,
 ) -> Result<(), Failure> {
@@ -24,11 +26,14 @@ pub async fn run(
         reading,
         client,
         loader: Loader::new(client, rules, print_notice),
+        held,
         remarks: Remarks::new(reading),
         order: StoredOrder::default(),
     };
-    let ended = run.store_all(output).await;
-    let Run { loader: Loader { report, .. }, mut remarks, order, .. } = run;
+    let ended = run.store_all(output).await.and_then(|()| run.held.finish());
+    let Run { loader: Loader { mut report, .. }, held, mut remarks, order, .. } = run;
+    report.skipped += held.removed;
+    report.removed += held.removed;
     output.notices(report.notices())?;
     if ended.is_err() && report.imported > 0 {
         output.notices(remarks.take(&report.findings, true))?;
@@ -45,6 +50,7 @@ struct Run<'a> {
     reading: &'a Reading,
     client: &'a Client,
     loader: Loader<'a>,
+    held: HeldStreams,
     remarks: Remarks<'a>,
     order: StoredOrder,
 }
@@ -56,6 +62,8 @@ impl Run<'_> {
         let mut rows = Vec::new();
         let mut bytes = 0;
         let mut is_first = true;
+        // The next line of a pipe may take long.
+        let may_wait = !std::fs::metadata(&self.reading.file).is_ok_and(|it| it.is_file());
         while let Some(next) = input.recv().await {
             let mut entry = match next {
                 Ok(entry) => entry,
@@ -70,7 +78,10 @@ impl Run<'_> {
             self.remarks.add(&mut entry);
             bytes += entry.row.payload_bytes();
             rows.push(entry.row);
-            if input.is_empty() || rows.len() == REQUEST_EVENTS_MAX || bytes >= REQUEST_BYTES {
+            if (may_wait && input.is_empty())
+                || rows.len() == REQUEST_EVENTS_MAX
+                || bytes >= REQUEST_BYTES
+            {
                 self.store(&mut rows, output).await?;
                 bytes = 0;
                 progress.show(|| self.loader.report.text());
@@ -82,12 +93,38 @@ impl Run<'_> {
     /// Stores and removes the rows.
     async fn store(&mut self, rows: &mut Vec<Row>, output: &mut Output) -> Result<(), Failure> {
         let before = (self.loader.report.imported, self.loader.report.skipped);
-        if let Err(error) = self.loader.store(rows).await {
-            return Err(self.fail_in_store(error));
-        }
+        self.store_unless_held(rows).await?;
         self.order.check(self.client, rows, before, &self.loader.report).await;
         for row in rows.drain(..).filter(|row| row.follows_removal) {
             output.notice(&self.describe_removal(&row.event))?;
+        }
+        Ok(())
+    }
+
+    /// Stores the rows, except those that the store may have removed.
+    async fn store_unless_held(&mut self, mut rows: &mut [Row]) -> Result<(), Failure> {
+        while let Some(first) = rows.first_mut() {
+            let (stored, mut done) = match self.held.pass(first) {
+                Passage::Hold => (Ok(()), 1),
+                Passage::StoreAsNew => (self.loader.store_as_new(first).await, 1),
+                Passage::Send => {
+                    let count = 1 + rows[1..].iter().take_while(|it| !self.held.has(it)).count();
+                    (self.loader.store(&mut rows[..count]).await, count)
+                }
+            };
+            match stored {
+                Ok(()) => {}
+                Err(ImportError { place, stop: Stop::Store(refusal), .. })
+                    if refusal.reason() == Some(Reason::EventsMissing) =>
+                {
+                    let index = rows.iter().position(|row| row.place == place);
+                    let index = index.expect("the refusal is about one of the rows");
+                    self.held.hold(self.client, &rows[index], &refusal).await?;
+                    done = index + 1;
+                }
+                Err(error) => return Err(self.fail_in_store(error)),
+            }
+            rows = &mut rows[done..];
         }
         Ok(())
     }
@@ -116,7 +153,7 @@ impl Run<'_> {
     fn fail_in_store(&self, ImportError { place, stop, hint, .. }: ImportError) -> Failure {
         let Place::Line(line) = place else { unreachable!("each row of a file has a line") };
         // No option continues at this line.
-        if let (Stop::GapTooLarge { .. }, Some(hint)) = (&stop, hint) {
+        if let (Stop::GapTooLarge { .. } | Stop::UnsortedTime, Some(hint)) = (&stop, hint) {
             return self.fail(Fault::Refused { message: stop.to_string(), hint }.at(line));
         }
         let source = Box::new(Failure::of_stop(stop, hint));

@@ -8,7 +8,6 @@ mod event;
 mod finish;
 mod resume;
 
-use std::collections::BTreeSet;
 use std::time::Duration;
 
 use reckon_api::client::Error;
@@ -40,6 +39,9 @@ pub struct FromKurrentDb {
     /// The last run, after the writers have stopped: also delete the streams that the database has deleted.
     #[arg(long, requires = "from", conflicts_with_all = ["file", "follow"])]
     finish: bool,
+    /// Copy streams that have an `$acl`, which Reckon does not enforce.
+    #[arg(long, requires = "from", conflicts_with = "file")]
+    ignore_acls: bool,
 }
 
 /// One run.
@@ -49,8 +51,6 @@ struct Copy<'a> {
     output: &'a mut Output,
     loader: Loader<'a>,
     deleted_streams: u64,
-    /// The streams whose metadata has an `$acl`.
-    with_acl: BTreeSet<String>,
 }
 
 #[derive(Serialize)]
@@ -76,7 +76,6 @@ impl FromKurrentDb {
             output,
             loader: Loader::new(client, rules, print_notice),
             deleted_streams: 0,
-            with_acl: BTreeSet::new(),
         };
         if self.follow {
             let stop = termination_signal()?;
@@ -125,8 +124,13 @@ impl Copy<'_> {
     }
 
     async fn store(&mut self, rows: &mut [Row]) -> Result<(), Failure> {
-        let with_acl = rows.iter().filter(|it| event::metadata_field(&it.event, "$acl").is_some());
-        self.with_acl.extend(with_acl.map(|it| it.event.stream_id.clone()));
+        let has_acl = |row: &&Row| event::metadata_field(&row.event, "$acl").is_some();
+        if let Some(row) = rows.iter().find(has_acl).filter(|_| !self.options.ignore_acls) {
+            return Err(Failure::Finding {
+                message: format!("{} has an $acl, which Reckon does not enforce", row.describe()),
+                hint: "protect such streams with grants, and then continue with --ignore-acls",
+            });
+        }
         let client = self.client;
         let stored =
             self.loader.store_with(rows, async |(row, error)| Ok(mend(client, row, error).await?));
@@ -151,12 +155,6 @@ impl Copy<'_> {
             self.output.notice(&format!(
                 "the database has deleted {}; copied events of these stay readable here until a run with --finish",
                 count(removals.deleted.len() as u64, "stream")
-            ))?;
-        }
-        if let Some(example) = self.with_acl.first() {
-            self.output.notice(&format!(
-                "Reckon does not enforce the $acl in the metadata of {}, such as `{example}`; use grants",
-                count(self.with_acl.len() as u64, "stream")
             ))?;
         }
         if self.output.is_json() {

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/transfer.proto.
  */
 export const file_reckon_v1_transfer: GenFile = /*@__PURE__*/
-  fileDesc("ChhyZWNrb24vdjEvdHJhbnNmZXIucHJvdG8SCXJlY2tvbi52MSJvCg1JbXBvcnRSZXF1ZXN0EiAKBmV2ZW50cxgBIAMoCzIQLnJlY2tvbi52MS5FdmVudBIQCghwcmVzZXJ2ZRgCIAEoCBITCgthbGxvd19wbGFpbhgDIAEoCBIVCg13aG9sZV9zdHJlYW1zGAQgASgIIk8KDkltcG9ydFJlc3BvbnNlEhAKCGltcG9ydGVkGAEgASgEEg8KB3NraXBwZWQYAiABKAQSGgoSZW5kZWRfcHJlc2VydmF0aW9uGAMgASgIMmAKCFRyYW5zZmVyElQKBkltcG9ydBIYLnJlY2tvbi52MS5JbXBvcnRSZXF1ZXN0GhkucmVja29uLnYxLkltcG9ydFJlc3BvbnNlIhWyhRwNc3RyZWFtL2FwcGVuZLiFHAFCPwoNZGV2LnJlY2tvbi52MUINVHJhbnNmZXJQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z", [file_reckon_v1_event, file_reckon_v1_rights]);
+  fileDesc("ChhyZWNrb24vdjEvdHJhbnNmZXIucHJvdG8SCXJlY2tvbi52MSKvAgoNSW1wb3J0UmVxdWVzdBIgCgZldmVudHMYASADKAsyEC5yZWNrb24udjEuRXZlbnQSEAoIcHJlc2VydmUYAiABKAgSEwoLYWxsb3dfcGxhaW4YAyABKAgSFQoNd2hvbGVfc3RyZWFtcxgEIAEoCBJMChNwcmVjZWRpbmdfZXZlbnRfaWRzGAUgAygLMi8ucmVja29uLnYxLkltcG9ydFJlcXVlc3QuUHJlY2VkaW5nRXZlbnRJZHNFbnRyeRIZChFhY2NlcHRfaW5jb21wbGV0ZRgGIAEoCBIbChNhY2NlcHRfb3V0X29mX29yZGVyGAcgASgIGjgKFlByZWNlZGluZ0V2ZW50SWRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJgCg5JbXBvcnRSZXNwb25zZRIQCghpbXBvcnRlZBgBIAEoBBIPCgdza2lwcGVkGAIgASgEEhoKEmVuZGVkX3ByZXNlcnZhdGlvbhgDIAEoCBIPCgdyZW1vdmVkGAQgASgEMmAKCFRyYW5zZmVyElQKBkltcG9ydBIYLnJlY2tvbi52MS5JbXBvcnRSZXF1ZXN0GhkucmVja29uLnYxLkltcG9ydFJlc3BvbnNlIhWyhRwNc3RyZWFtL2FwcGVuZLiFHAFCPwoNZGV2LnJlY2tvbi52MUINVHJhbnNmZXJQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z", [file_reckon_v1_event, file_reckon_v1_rights]);
 
 /**
  * @generated from message reckon.v1.ImportRequest
@@ -50,6 +50,28 @@ export type ImportRequest = Message<"reckon.v1.ImportRequest"> & {
    * @generated from field: bool whole_streams = 4;
    */
   wholeStreams: boolean;
+
+  /**
+   * By stream, the id of the event that the source has before those of this request. If the store has that event, the
+   * following ones cannot be among the removed events of the stream. At most 1,000 entries.
+   *
+   * @generated from field: map<string, string> preceding_event_ids = 5;
+   */
+  precedingEventIds: { [key: string]: string };
+
+  /**
+   * Compares only with readable events, and so stores a removed event again.
+   *
+   * @generated from field: bool accept_incomplete = 6;
+   */
+  acceptIncomplete: boolean;
+
+  /**
+   * Stores a new event although its stream has one that follows it in this request.
+   *
+   * @generated from field: bool accept_out_of_order = 7;
+   */
+  acceptOutOfOrder: boolean;
 };
 
 /**
@@ -83,6 +105,13 @@ export type ImportResponse = Message<"reckon.v1.ImportResponse"> & {
    * @generated from field: bool ended_preservation = 3;
    */
   endedPreservation: boolean;
+
+  /**
+   * The part of `skipped` that the store has removed since.
+   *
+   * @generated from field: uint64 removed = 4;
+   */
+  removed: bigint;
 };
 
 /**
@@ -102,6 +131,9 @@ export const Transfer: GenService<{
    * Appends events in their order. Skips each event that is already stored, so a request can be repeated and may
    * overlap earlier ones. An id that is stored with other content is refused with `EVENT_ID_REUSED`. A refused request
    * stores no event.
+   *
+   * An event that its stream has had is skipped also after its removal. If the store cannot tell that any more, the request
+   * is refused with `EVENTS_MISSING`.
    *
    * @generated from rpc reckon.v1.Transfer.Import
    */

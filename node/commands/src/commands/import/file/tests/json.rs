@@ -140,3 +140,24 @@ fn incomplete_cloud_event_is_refused() {
     read(event.replace("source", "origin"), "").assert_fault(0, 1, "needs `source`");
     read(lines(&[r#""data":1"#]), "--format cloudevents").assert_fault(0, 1, "needs `specversion`");
 }
+
+#[test]
+fn time_in_milliseconds_is_refused_beside_position() {
+    let id = r#""event_id":"00000000-0000-4000-8000-000000000001","version":0"#;
+    for more in [r#""position":9"#, &format!(r#""position":9,{id},"data_content_type":"a/b""#)] {
+        let line = format!(r#"{more},"epoch_us":1700000000000"#);
+        read(lines(&[&line]), "--preserve").assert_fault(0, 1, "write 1700000000000000");
+    }
+}
+
+#[test]
+fn unsorted_times_need_an_option() {
+    let january = r#""id":"1","time":"2024-01-01T00:00:00Z""#;
+    let december = r#""id":"2","time":"2024-12-01T00:00:00Z""#;
+    let unsorted = lines(&[december, january]);
+    read(&unsorted, "--preserve").assert_fault(0, 2, "sort the source by time");
+    for options in ["", "--preserve --redate"] {
+        assert_eq!(read(&unsorted, options).rows().len(), 2);
+    }
+    assert_eq!(read(lines(&[january, december, january]), "--preserve").rows().len(), 3);
+}

@@ -29,7 +29,8 @@ struct Outcome {
 
 fn read_from(file: &File, options: &str) -> Outcome {
     let words = ["import", "events"].into_iter().chain(options.split_whitespace());
-    let reading = Command::parse_from(words).import.file.reading();
+    let import = Command::parse_from(words).import;
+    let reading = import.file.reading(import.redate);
     let mut rows = Vec::new();
     let accept = |entry: super::convert::Entry| {
         rows.push(entry.row);
