@@ -173,7 +173,7 @@ pub struct RestoreFrom {
     #[schemars(schema_with = "schema::position")]
     pub position: Option<u64>,
 
-    /// Use the newest point that has no change later than this time. `status.restored.notices` names any difference.
+    /// Use the newest point that has no change later than this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub time: Option<Time>,
@@ -182,6 +182,11 @@ pub struct RestoreFrom {
     #[serde(default, rename = "backupID", skip_serializing_if = "Option::is_none")]
     #[schemars(length(min = 1, max = 128))]
     pub backup_id: Option<String>,
+
+    /// If true, a point is restored although it may lack requested events, as for a `time` between two backups.
+    /// `status.restored.notices` says what it lacks. Otherwise the restore of such a point fails.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accept_incomplete: Option<bool>,
 
     /// A Secret in the same namespace. Its keys become environment variables of the nodes. For this `url`, they replace
     /// those of `backup.credentials`.

@@ -1,5 +1,8 @@
 //! The definitions that a store keeps in its replicated state: encryption rules, schemas and links.
 
+// On the module, because the derived schema repeats each type.
+#![allow(clippy::struct_excessive_bools, reason = "each is a field of the resource")]
+
 use kube::KubeSchema;
 use kube::core::Duration;
 use schemars::JsonSchema;
@@ -128,7 +131,6 @@ pub struct UpcastStep {
     validation = Rule::new("!has(self.stream) || !has(self.pattern)")
         .message("links[] must have at most one of stream and pattern")
 )]
-#[allow(clippy::struct_excessive_bools, reason = "each is a field of the resource")]
 pub struct LinkSpec {
     /// The name of the link.
     #[schemars(length(min = 1, max = 256))]

@@ -139,6 +139,12 @@ fn restore_returns_unchanged() -> String {
     validation = Rule::new("has(self.spec.archive) || !has(self.spec.retention) || self.spec.retention.rules.all(rule, !has(rule.archive) || !rule.archive)")
         .message("retention.rules[].archive needs spec.archive")
 )]
+// Kubernetes drops an empty field before any rule sees it. This rule is on `spec`, so that the status of an existing
+// store can still be written.
+#[x_kube(
+    validation = Rule::new("!has(self.archive) || !has(self.retention) || self.retention.rules.all(rule, has(rule.archive) || (!has(rule.maxAge) && !has(rule.maxEvents)))")
+        .message("with spec.archive, each retention rule with maxAge or maxEvents must have archive: true or false")
+)]
 #[serde(rename_all = "camelCase")]
 pub struct EventStoreSpec {
     /// The number of voters; each is a pod with its own volume. 1 voter tolerates no failure, 3 tolerate one, 5 two and

@@ -72,7 +72,8 @@ pub struct RetentionRule {
     #[serde(default = "require_snapshot_default")]
     pub require_snapshot: bool,
 
-    /// If true, the events are written to `spec.archive` and verified before they are removed.
+    /// If true, the events are written to `spec.archive` and verified before they are removed. Required in a rule with
+    /// a limit if the store has `spec.archive`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub archive: Option<bool>,
 }

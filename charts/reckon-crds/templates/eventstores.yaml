@@ -486,15 +486,22 @@ spec:
                   deleted; its stream stays.
                 items:
                   description: |-
-                    Derives the stream `$link:<name>` from other streams; without `stream` and `pattern`, from all. Of an existing link,
-                    only `suspend` can be changed.
+                    Derives the stream `$link:<name>` from other streams; without `stream` and `pattern`, from all. A change applies from
+                    the checkpoint of the link on. The source and `backfill` cannot be changed.
                   properties:
+                    acceptIncomplete:
+                      default: false
+                      description: >-
+                        If true, the link is created although its backfill lacks events that were
+                        truncated or scavenged.
+                      type: boolean
                     backfill:
                       default: false
                       description: If true, the link also processes the events from before its first start.
                       type: boolean
                     filter:
                       description: "A CEL expression over `event` that selects events. Absent: all."
+                      minLength: 1
                       type: string
                     maxAge:
                       description: >-
@@ -524,6 +531,12 @@ spec:
                       minLength: 1
                       nullable: true
                       type: string
+                    skipFailed:
+                      default: false
+                      description: >-
+                        If true, the link skips and counts the events that fail, instead of stopping at
+                        them.
+                      type: boolean
                     stream:
                       description: "The source: one stream."
                       maxLength: 512
@@ -538,6 +551,7 @@ spec:
                       description: |-
                         A CEL expression over `event` that returns a map with any of `data`, `metadata`, `event_type` and `tags`.
                         Absent: events are copied.
+                      minLength: 1
                       type: string
                   required:
                   - name
@@ -1687,6 +1701,12 @@ spec:
                   Absent: the store starts empty.
                 nullable: true
                 properties:
+                  acceptIncomplete:
+                    description: |-
+                      If true, a point is restored although it may lack requested events, as for a `time` between two backups.
+                      `status.restored.notices` says what it lacks. Otherwise the restore of such a point fails.
+                    nullable: true
+                    type: boolean
                   backupID:
                     description: Use the backup or increment with this id.
                     maxLength: 128
@@ -1713,9 +1733,7 @@ spec:
                     minimum: 0.0
                     type: integer
                   time:
-                    description: >-
-                      Use the newest point that has no change later than this time.
-                      `status.restored.notices` names any difference.
+                    description: Use the newest point that has no change later than this time.
                     format: date-time
                     type: string
                   url:
@@ -1776,9 +1794,9 @@ spec:
                         and `maxEvents` it keeps all events.
                       properties:
                         archive:
-                          description: >-
-                            If true, the events are written to `spec.archive` and verified before they are
-                            removed.
+                          description: |-
+                            If true, the events are written to `spec.archive` and verified before they are removed. Required in a rule with
+                            a limit if the store has `spec.archive`.
                           nullable: true
                           type: boolean
                         maxAge:
@@ -2953,6 +2971,9 @@ spec:
             required:
             - storage
             type: object
+            x-kubernetes-validations:
+            - message: "with spec.archive, each retention rule with maxAge or maxEvents must have archive: true or false"
+              rule: "!has(self.archive) || !has(self.retention) || self.retention.rules.all(rule, has(rule.archive) || (!has(rule.maxAge) && !has(rule.maxEvents)))"
           status:
             description: The state of the store as the operator last observed it.
             nullable: true
@@ -3185,6 +3206,12 @@ spec:
                     description: "The backup that the store starts from. Absent: it starts empty."
                     nullable: true
                     properties:
+                      acceptIncomplete:
+                        description: |-
+                          If true, a point is restored although it may lack requested events, as for a `time` between two backups.
+                          `status.restored.notices` says what it lacks. Otherwise the restore of such a point fails.
+                        nullable: true
+                        type: boolean
                       backupID:
                         description: Use the backup or increment with this id.
                         maxLength: 128
@@ -3211,9 +3238,7 @@ spec:
                         minimum: 0.0
                         type: integer
                       time:
-                        description: >-
-                          Use the newest point that has no change later than this time.
-                          `status.restored.notices` names any difference.
+                        description: Use the newest point that has no change later than this time.
                         format: date-time
                         type: string
                       url:

@@ -183,6 +183,12 @@ spec:
                     default: false
                     description: If true, the sink continues if selected events were removed before it got them.
                     type: boolean
+                  acceptUnconverted:
+                    description: >-
+                      If true, an event whose upcast fails is inserted in its older version.
+                      Otherwise the sink stops before it.
+                    nullable: true
+                    type: boolean
                   image:
                     description: "The container image of the pods. Absent: `connectImage` of the operator's chart."
                     maxLength: 512
@@ -1036,6 +1042,9 @@ spec:
                 - schema
                 - urlFrom
                 type: object
+                x-kubernetes-validations:
+                - message: postgres.acceptUnconverted needs postgres.upcast
+                  rule: "!has(self.acceptUnconverted) || !self.acceptUnconverted || (has(self.upcast) && self.upcast)"
               retryBackoff:
                 default:
                   max: 30s
@@ -1192,6 +1201,12 @@ spec:
                 description: "The HTTP endpoint that receives the events. Absent: consumers connect to the store to receive them."
                 nullable: true
                 properties:
+                  acceptUnconverted:
+                    description: >-
+                      If true, an event whose upcast fails is sent in its older version. Otherwise it
+                      is parked. Needs version 0.3.0.
+                    nullable: true
+                    type: boolean
                   batchMax:
                     default: 1
                     description: >-
@@ -2108,6 +2123,8 @@ spec:
                   rule: "!has(self.url) || self.url.matches('^https?://[^/?#\\\\s]+[^\\\\s]*$')"
                 - message: sink.headersFrom must not name a header that is in sink.headers
                   rule: "!has(self.headers) || !has(self.headersFrom) || self.headersFrom.all(from, !(from.name in self.headers))"
+                - message: sink.acceptUnconverted needs sink.upcast
+                  rule: "!has(self.acceptUnconverted) || !self.acceptUnconverted || (has(self.upcast) && self.upcast)"
               startFrom:
                 description: "The event to start from; immutable. Absent: the first event."
                 nullable: true

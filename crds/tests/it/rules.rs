@@ -399,6 +399,19 @@ fn archiving_rule_needs_a_valid_location() {
 }
 
 #[test]
+fn store_with_archive_needs_explicit_rules() {
+    for (rule, expect) in [
+        (json!({ "pattern": "*" }), None),
+        (json!({ "pattern": "*", "maxEvents": 1, "archive": false }), None),
+        (json!({ "pattern": "*", "maxEvents": 1, "archive": null }), Some("true or false")),
+        (json!({ "pattern": "*", "maxAge": "1d" }), Some("true or false")),
+    ] {
+        let archive = json!({ "url": "s3://old/orders" });
+        check(spec(json!({ "archive": archive, "retention": { "rules": [rule] } })), expect);
+    }
+}
+
+#[test]
 fn encryption_cannot_be_removed() {
     let keys = |name: &str| spec(json!({ "encryption": { "masterKeySecret": name } }));
     check_update(|_| {}, keys("a"), None);

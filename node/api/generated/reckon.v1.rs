@@ -87,8 +87,8 @@ pub struct Event {
     /// imported as erased.
     #[prost(string, tag = "18")]
     pub encryption_key: ::prost::alloc::string::String,
-    /// Why the event does not have the current schema version, although the request has `upcast`. Contains no value of the
-    /// event. An import ignores it.
+    /// Why the event does not have the current schema version, although the request has `upcast`: its version and the later
+    /// ones have no step, or the request has `accept_unconverted`. Contains no value of the event. An import ignores it.
     #[prost(string, tag = "20")]
     pub upcast_error: ::prost::alloc::string::String,
     /// The W3C trace context of the append. Empty: it had none, or the store was below feature level 7. An import ignores
@@ -448,6 +448,9 @@ pub struct ForgetLocationResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EraseRequest {
+    /// Succeeds although data of the key's streams stays readable, or was not examined. `uncovered` then names it.
+    #[prost(bool, tag = "3")]
+    pub accept_uncovered: bool,
     /// Required.
     #[prost(oneof = "erase_request::Target", tags = "1, 2")]
     pub target: ::core::option::Option<erase_request::Target>,
@@ -483,7 +486,7 @@ pub struct EraseResponse {
     /// This store was restored from a backup of another store. That store and its backups keep their keys.
     #[prost(bool, tag = "5")]
     pub restored: bool,
-    /// The data of the key's streams that stays readable, and where more of it may be.
+    /// Only with `accept_uncovered`: the data of the key's streams that stays readable, and where more of it may be.
     #[prost(message, repeated, tag = "6")]
     pub uncovered: ::prost::alloc::vec::Vec<UncoveredData>,
     /// False: a node before version 0.2.3 has answered. It examines less, and names nothing in `uncovered`.
@@ -1890,8 +1893,7 @@ pub struct RegisterSchemaResponse {
     /// The keywords and formats of the JSON Schema that validation ignores, such as `format: guid`.
     #[prost(string, repeated, tag = "20")]
     pub ignored: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
-    /// A sentence for each step of an older version that now ends at a lower version, and for each new step, rule and
-    /// pattern that may not mean what it seems to.
+    /// A sentence for each new step, rule and pattern that may not mean what it seems to.
     #[prost(string, repeated, tag = "21")]
     pub notices: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
@@ -1987,10 +1989,10 @@ pub struct UpcastEventResponse {
     /// The version of the returned data.
     #[prost(uint32, tag = "3")]
     pub schema_version: u32,
-    /// Why a step failed; the event is then unchanged. Empty: no step failed.
+    /// Why the upcast failed; the event is then unchanged. Empty: it has not failed.
     #[prost(string, tag = "4")]
     pub failure: ::prost::alloc::string::String,
-    /// Why the event has stopped below the current version, although no step failed. Empty: it has not.
+    /// Why the event stays below the current version, although the upcast has not failed. Empty: it does not.
     #[prost(string, tag = "20")]
     pub incomplete: ::prost::alloc::string::String,
 }
@@ -3171,13 +3173,16 @@ pub struct ReadRequest {
     #[prost(uint64, optional, tag = "7")]
     pub until_us: ::core::option::Option<u64>,
     /// Converts each event to the current schema version of its type, by the upcasts that are registered when the read
-    /// begins. An event whose upcast fails is returned as it is stored, with `upcast_error`.
+    /// begins. If the upcast of an event fails, the call ends before that event with UPCAST_FAILED.
     #[prost(bool, tag = "8")]
     pub upcast: bool,
     /// Needs `upcast`. The first batch also has the `upcast_revisions` of these event types, even if it has no events.
     /// `$all` names one revision for all types. At most 10,000.
     #[prost(string, repeated, tag = "9")]
     pub revisions_of: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// Needs `upcast`. Returns an event whose upcast fails in its older version, with `upcast_error`.
+    #[prost(bool, tag = "15")]
+    pub accept_unconverted: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadResponse {
@@ -3271,6 +3276,9 @@ pub struct ReadAllRequest {
     /// As in ReadRequest. The filter sees events as they are stored.
     #[prost(bool, tag = "9")]
     pub upcast: bool,
+    /// As in ReadRequest.
+    #[prost(bool, tag = "15")]
+    pub accept_unconverted: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadAllResponse {
@@ -4176,7 +4184,8 @@ pub mod streams_client {
             )
         }
         /// Erases an encryption key. The events that it encrypts are read with `erased` and without data from then on, also
-        /// from archives and restored backups. Safe to repeat. Needs feature level 5.
+        /// from archives and restored backups. If other data of its streams stays readable, the key is erased, and the call
+        /// fails with DATA_UNCOVERED. Safe to repeat. Needs feature level 5.
         pub async fn erase(
             &mut self,
             request: impl tonic::IntoRequest<super::EraseRequest>,
@@ -4351,7 +4360,8 @@ pub mod streams_server {
             tonic::Status,
         >;
         /// Erases an encryption key. The events that it encrypts are read with `erased` and without data from then on, also
-        /// from archives and restored backups. Safe to repeat. Needs feature level 5.
+        /// from archives and restored backups. If other data of its streams stays readable, the key is erased, and the call
+        /// fails with DATA_UNCOVERED. Safe to repeat. Needs feature level 5.
         async fn erase(
             &self,
             request: tonic::Request<super::EraseRequest>,
@@ -4614,13 +4624,18 @@ pub struct EventSelection {
     #[prost(message, optional, tag = "5")]
     pub consistency: ::core::option::Option<Consistency>,
     /// Aggregates events in the current schema version of their type, as in ReadRequest. Snapshots are not upcast, so
-    /// `from_snapshot` then needs `snapshot_schema_version`.
+    /// `from_snapshot` then needs `snapshot_schema_version`. Without `upcast`, a fold or sum is refused with
+    /// MIXED_SCHEMA_VERSIONS if it selects several versions of a type, and a step between them changes a value that it uses.
     #[prost(bool, tag = "6")]
     pub upcast: bool,
-    /// Aggregates the remaining events if selected ones are removed, or if the store cannot tell that. Otherwise the call is
-    /// refused with EVENTS_MISSING.
+    /// Aggregates the remaining events if selected ones are removed or erased, or if the store cannot tell that. Otherwise
+    /// the call is refused with EVENTS_MISSING.
     #[prost(bool, tag = "10")]
     pub accept_incomplete: bool,
+    /// With `upcast`: aggregates an event whose upcast fails in its older version. Without it: aggregates mixed versions as
+    /// they are stored.
+    #[prost(bool, tag = "15")]
+    pub accept_unconverted: bool,
     #[prost(oneof = "event_selection::Source", tags = "1, 2")]
     pub source: ::core::option::Option<event_selection::Source>,
 }
@@ -4682,7 +4697,7 @@ pub struct CoveredEvents {
     /// With `upcast`: the events that were aggregated in an older schema version. Absent: none.
     #[prost(message, optional, tag = "21")]
     pub upcast_failures: ::core::option::Option<UpcastFailures>,
-    /// The selected events that were skipped because their data is erased. `events` does not count them.
+    /// Only with `accept_incomplete`: the selected events whose data is erased. `events` does not count them.
     #[prost(uint64, tag = "22")]
     pub erased_events: u64,
     /// Only with `accept_incomplete`: the store cannot tell whether a removed event was selected.
@@ -4692,6 +4707,7 @@ pub struct CoveredEvents {
     #[prost(string, tag = "24")]
     pub snapshot_notice: ::prost::alloc::string::String,
     /// Only for a fold with `upcast`: the metadata for a snapshot of its state, a JSON object that records the upcasts.
+    /// Empty if the state has events that `accept_unconverted` has accepted.
     #[prost(string, tag = "25")]
     pub snapshot_metadata: ::prost::alloc::string::String,
 }
@@ -4837,7 +4853,7 @@ pub mod aggregates_client {
     /// Aggregates the JSON data of events in the store, so that clients do not have to read the events. Any node accepts
     /// every call. Numbers are added exactly: the whole part has up to 128 bits, and there are up to 38 decimals. If an event
     /// cannot be aggregated, the refusal has the reason NOT_AGGREGATABLE and names the event. An event without data has no
-    /// fields. Erased events are skipped.
+    /// fields.
     #[derive(Debug, Clone)]
     pub struct AggregatesClient<T> {
         inner: tonic::client::Grpc<T>,
@@ -5042,7 +5058,7 @@ pub mod aggregates_server {
     /// Aggregates the JSON data of events in the store, so that clients do not have to read the events. Any node accepts
     /// every call. Numbers are added exactly: the whole part has up to 128 bits, and there are up to 38 decimals. If an event
     /// cannot be aggregated, the refusal has the reason NOT_AGGREGATABLE and names the event. An event without data has no
-    /// fields. Erased events are skipped.
+    /// fields.
     #[derive(Debug)]
     pub struct AggregatesServer<T> {
         inner: Arc<T>,
@@ -5305,6 +5321,12 @@ pub struct RestoreArchiveRequest {
     /// The `next_page_token` of the previous answer. Empty: the first page.
     #[prost(string, tag = "4")]
     pub page_token: ::prost::alloc::string::String,
+    /// Restores all archives of a stream although versions before or between them are missing.
+    #[prost(bool, tag = "5")]
+    pub accept_incomplete: bool,
+    /// Appends events although the target has later ones from an earlier restore.
+    #[prost(bool, tag = "6")]
+    pub accept_out_of_order: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RestoreArchiveResponse {
@@ -5317,7 +5339,7 @@ pub struct RestoreArchiveResponse {
     /// The number of restored or skipped events that have a new id in the target, because a different event has theirs.
     #[prost(uint64, tag = "4")]
     pub renamed: u64,
-    /// An event was appended behind later ones, which the target had from an earlier restore.
+    /// Only with `accept_out_of_order`: an event was appended behind later ones of an earlier restore.
     #[prost(bool, tag = "5")]
     pub out_of_order: bool,
     /// The number of restored or skipped events whose data is erased.
@@ -7719,6 +7741,9 @@ pub struct CreateBackupRequest {
     /// How the uploaded files are checked. The backup is listed only after this check.
     #[prost(enumeration = "Verification", tag = "2")]
     pub verification: i32,
+    /// Also backs up a store that a promotion has closed. Otherwise that store refuses with STORE_REPLACED.
+    #[prost(bool, tag = "3")]
+    pub accept_replaced: bool,
 }
 #[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7859,6 +7884,9 @@ pub struct ListBackupsRequest {
     /// backups are in the repository, if there is only one.
     #[prost(string, tag = "2")]
     pub cluster_id: ::prost::alloc::string::String,
+    /// As in CreateBackupRequest. A request with `cluster_id` does not need it.
+    #[prost(bool, tag = "3")]
+    pub accept_replaced: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ListBackupsResponse {
@@ -7888,6 +7916,9 @@ pub struct VerifyBackupRequest {
     pub backup_id: ::prost::alloc::string::String,
     #[prost(enumeration = "Verification", tag = "4")]
     pub verification: i32,
+    /// As in ListBackupsRequest.
+    #[prost(bool, tag = "5")]
+    pub accept_replaced: bool,
 }
 #[derive(Eq, Hash)]
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -7940,6 +7971,9 @@ pub struct PruneBackupsRequest {
     /// last backup before it. Earlier increments are deleted. 0: increments stay as long as a backup before them does.
     #[prost(uint64, tag = "5")]
     pub window_ms: u64,
+    /// As in CreateBackupRequest.
+    #[prost(bool, tag = "6")]
+    pub accept_replaced: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PruneBackupsResponse {
@@ -8011,6 +8045,10 @@ pub struct RestoreRequest {
     /// backed up was open.
     #[prost(bool, tag = "8")]
     pub activate: bool,
+    /// Restores a point that may lack requested events, or revocations that the location has lost. Otherwise such a point
+    /// is refused with BACKUP_INCOMPLETE.
+    #[prost(bool, tag = "9")]
+    pub accept_incomplete: bool,
     /// Selects a point: a backup, or an increment of a continuous backup. A state between two points is not available. The
     /// answer says up to which position and time the new store has events. Absent: the newest point.
     #[prost(oneof = "restore_request::Point", tags = "3, 4, 5")]
@@ -9680,7 +9718,8 @@ pub struct OpenConsumer {
     /// True: the consumer receives no event before its first `demand`.
     #[prost(bool, tag = "4")]
     pub pull: bool,
-    /// As in FollowRequest. The selector and the key of the subscription see events as they are stored.
+    /// As in FollowRequest. The selector and the key of the subscription see events as they are stored. If the upcast of
+    /// an event fails, the node parks it instead of sending it.
     #[prost(bool, tag = "5")]
     pub upcast: bool,
     /// How many events may be pending at this consumer. Absent: only the subscription's `max_in_flight` limits them. Needs
@@ -9695,6 +9734,9 @@ pub struct OpenConsumer {
     /// `settle`. Nodes before version 0.2.5 ignore this.
     #[prost(bool, tag = "8")]
     pub extends_timeouts: bool,
+    /// As in ReadRequest.
+    #[prost(bool, tag = "15")]
+    pub accept_unconverted: bool,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct Demand {
@@ -9855,9 +9897,13 @@ pub struct FollowRequest {
     #[prost(message, optional, tag = "5")]
     pub consistency: ::core::option::Option<Consistency>,
     /// Converts each event to the current schema version of its type, by the upcasts that are registered when it is sent.
-    /// Selector and filter see events as they are stored.
+    /// Selector and filter see events as they are stored. If the upcast of an event fails, the call ends before that event
+    /// with UPCAST_FAILED.
     #[prost(bool, tag = "6")]
     pub upcast: bool,
+    /// As in ReadRequest.
+    #[prost(bool, tag = "15")]
+    pub accept_unconverted: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct FollowResponse {
@@ -10916,7 +10962,7 @@ pub struct FollowChangesRequest {
     /// That of the last processed batch. Empty: begin at `start_from` of the subscription.
     #[prost(string, tag = "2")]
     pub checkpoint: ::prost::alloc::string::String,
-    /// As in FollowRequest.
+    /// As in FollowRequest. UPCAST_FAILED ends the call before the atomic append that has the event.
     #[prost(bool, tag = "3")]
     pub upcast: bool,
     /// Continue if selected events were removed before the subscription held them for this reader. Otherwise the call ends
@@ -10927,6 +10973,9 @@ pub struct FollowChangesRequest {
     /// need `accept_incomplete`. Nodes before version 0.2.5 ignore this field.
     #[prost(bool, tag = "5")]
     pub keep_removed: bool,
+    /// As in ReadRequest.
+    #[prost(bool, tag = "15")]
+    pub accept_unconverted: bool,
 }
 /// The first batch has a checkpoint and no changes. A batch without either follows each second without news.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -11688,6 +11737,10 @@ pub struct Check {
     /// How long the requests took, in microseconds.
     #[prost(uint64, tag = "5")]
     pub duration_us: u64,
+    /// A cause of `degraded` fails calls of clients: no member can read all events, the store is closed, or appends are
+    /// refused.
+    #[prost(bool, tag = "10")]
+    pub fails_calls: bool,
     #[prost(oneof = "check::Data", tags = "6, 7, 8, 9")]
     pub data: ::core::option::Option<check::Data>,
 }
@@ -12014,7 +12067,7 @@ pub enum ConsistencyResult {
     /// not checked yet
     Unknown = 0,
     Healthy = 1,
-    /// the store works, but has a problem or an unfinished change
+    /// the store has a problem or an unfinished change; see `Check.fails_calls`
     Degraded = 2,
     /// fewer than a majority of the voters answer this node, so it cannot serve writes
     NoQuorum = 3,
@@ -14575,6 +14628,10 @@ pub struct ScavengeRequest {
     /// Nodes before version 0.2.1 ignore this field: call `Archives.CheckSupport` first.
     #[prost(bool, tag = "10")]
     pub archive: bool,
+    /// Succeeds although selected events remain. Otherwise all other events are removed, and the last page fails with
+    /// EVENTS_KEPT. A dry run needs no such option.
+    #[prost(bool, tag = "11")]
+    pub accept_kept: bool,
     /// Required. System streams, whose names start with `$`, are never scavenged on request.
     #[prost(oneof = "scavenge_request::Streams", tags = "1, 2")]
     pub streams: ::core::option::Option<scavenge_request::Streams>,
@@ -15349,6 +15406,9 @@ pub struct RevokeRequest {
     /// Only with `token_id`: when the token expires. Absent: the revocation stays until it is undone.
     #[prost(uint64, optional, tag = "3")]
     pub expiry_us: ::core::option::Option<u64>,
+    /// Revokes an issuer URL that the policy does not name. Otherwise that is refused, because it locks out no caller.
+    #[prost(bool, tag = "4")]
+    pub accept_unmatched: bool,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct RevokeResponse {

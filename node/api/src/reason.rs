@@ -192,8 +192,8 @@ reasons! {
     KeyErased = "KEY_ERASED", FailedPrecondition;
     /// A node does not have a master key that the request needs. With `lasting`, a retry does not help.
     KeyUnavailable = "KEY_UNAVAILABLE", Unavailable;
-    /// The key is erased in the store, but may remain at a backup location. The store keeps trying; repeat the request
-    /// until it succeeds.
+    /// The key is erased in the store, but may remain at a backup location, or its streams are not examined yet. The
+    /// store keeps trying; repeat the request until it succeeds.
     ErasureIncomplete = "ERASURE_INCOMPLETE", Unavailable;
     /// The node has no archive URL; set `archive.url` on all members. No event was removed.
     ArchiveNotConfigured = "ARCHIVE_NOT_CONFIGURED", FailedPrecondition;
@@ -244,6 +244,21 @@ reasons! {
     /// A later attempt of the call has already arrived, so this one was not executed; `attempt` and `latest` are their
     /// numbers.
     AttemptSuperseded = "ATTEMPT_SUPERSEDED", Aborted;
+    /// The key is erased, but its streams have readable data without a key or with another one, or no rule names them;
+    /// remove that data and repeat the request, or set `accept_uncovered`.
+    DataUncovered = "DATA_UNCOVERED", FailedPrecondition;
+    /// A scavenge has removed what it may, but selected events remain; a dry run names them, and `accept_kept` accepts
+    /// them.
+    EventsKept = "EVENTS_KEPT", FailedPrecondition;
+    /// The selected point may lack requested events or revocations, and nothing was restored; select another point, or
+    /// set `accept_incomplete`.
+    BackupIncomplete = "BACKUP_INCOMPLETE", FailedPrecondition;
+    /// Versions before or between the archives of a stream are missing; restore single archives, or set
+    /// `accept_incomplete`.
+    ArchiveIncomplete = "ARCHIVE_INCOMPLETE", FailedPrecondition;
+    /// The target of a restore has later events of the archived stream; delete the target, or set
+    /// `accept_out_of_order`.
+    ArchiveOutOfOrder = "ARCHIVE_OUT_OF_ORDER", FailedPrecondition;
 }
 
 impl Reason {

@@ -405,6 +405,12 @@ const fn hint_for_reason(reason: Reason) -> Option<&'static str> {
         Reason::TlsRequired => "set --ca-file to the CA certificates of the store, or set --tls",
         Reason::CredentialsRequired => "set --token-file, RECKON_TOKEN or --certificate-file",
         Reason::StoreUnreachable => PROXY_HINT,
+        Reason::DataUncovered => {
+            "--accept-uncovered lists the data; `reckon stream truncate` with --ignore-subscriptions removes old events"
+        }
+        Reason::BackupIncomplete => {
+            "select a point with --point id:ID, or add --accept-incomplete; `reckon backup list` shows the points"
+        }
         Reason::KeyNotFound => "`reckon key list` shows all keys",
         Reason::KeyErased => "`reckon key renew` permits appends again",
         Reason::KeyUnavailable | Reason::ErasureIncomplete => {

@@ -239,6 +239,7 @@ async fn truncation_never_gives_a_wrong_sum() {
     while !is_last {
         is_last = truncating.is_finished();
         for events in [of_stream("numbers", None, None), of_prefix("numbers")] {
+            let events = v1::EventSelection { accept_incomplete: true, ..events };
             let answer = match calls.sum(sum(events, "n")).await {
                 Ok(answer) => answer.into_inner(),
                 Err(status) => {

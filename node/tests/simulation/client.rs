@@ -213,6 +213,7 @@ async fn scavenge(channel: Channel, stream: &str, before: u64) -> Result<Outcome
         before_version: Some(before),
         require_snapshot: Some(false),
         archive: stream.starts_with(events::PREFIX),
+        accept_kept: true,
         ..v1::ScavengeRequest::default()
     };
     let answer = ScavengeClient::new(channel).run(with_timeout(request)).await?.into_inner();

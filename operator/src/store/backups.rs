@@ -119,7 +119,8 @@ fn lock_job(job: &Mutex<Job>) -> MutexGuard<'_, Job> {
     job.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Runs a job. Returns the newest backup, except for a restore.
+/// Runs a job. Returns the newest backup, except for a restore. The channel leads to a pod of the store that is meant, so
+/// all requests accept a replaced store.
 async fn run_job(
     channel: Channel,
     work: Work,
@@ -151,7 +152,8 @@ async fn find_newest(
     mut client: BackupsClient<Channel>,
     url: String,
 ) -> Result<Option<BackupMade>, Status> {
-    let request = v1::ListBackupsRequest { url, ..v1::ListBackupsRequest::default() };
+    let request =
+        v1::ListBackupsRequest { url, accept_replaced: true, ..v1::ListBackupsRequest::default() };
     let listed = match with_timeout(LIST_TIMEOUT, |it| client.list(it), request).await {
         Err(status) if Reason::of(&status) == Some(Reason::BackupNotFound) => return Ok(None),
         listed => listed?,
@@ -166,7 +168,8 @@ async fn create(
 ) -> Result<BackupMade, Status> {
     use v1::create_backup_response::Message;
     let verification = v1::Verification::Contents.into();
-    let request = v1::CreateBackupRequest { url: url.to_owned(), verification };
+    let request =
+        v1::CreateBackupRequest { url: url.to_owned(), verification, accept_replaced: true };
     let mut steps = client.create(Request::new(request)).await?.into_inner();
     while let Some(step) = next_message(&mut steps).await? {
         match step.message {
@@ -194,6 +197,7 @@ async fn prune(
         keep_within_ms: millis(keep.and_then(|keep| keep.within).map(Duration::from)).unwrap_or(0),
         window_ms: millis(window).unwrap_or(0),
         dry_run: false,
+        accept_replaced: true,
     };
     with_timeout(PRUNE_TIMEOUT, |it| client.prune(it), request).await
 }
@@ -223,6 +227,7 @@ async fn restore(
         volume_id,
         // The operator activates every store only after the cluster id is latched.
         activate: false,
+        accept_incomplete: from.accept_incomplete.unwrap_or(false),
     };
     let mut steps = client.restore(Request::new(request)).await?.into_inner();
     while let Some(step) = next_message(&mut steps).await? {
@@ -287,6 +292,7 @@ fn failure(status: &Status) -> Failure {
             Some(
                 Reason::BackupNotFound
                 | Reason::BackupDamaged
+                | Reason::BackupIncomplete
                 | Reason::FeatureLevel
                 | Reason::InvalidArgument,
             ) => false,

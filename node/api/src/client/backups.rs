@@ -132,9 +132,7 @@ impl Client {
                     Ok(first) => {
                         Ok(Ok((address, stream::iter(first.map(Ok)).chain(messages).boxed())))
                     }
-                    Err(error) if is_not_up(&error) || error.reason() == Some(Reason::Fenced) => {
-                        Err(error)
-                    }
+                    Err(error) if is_not_up(&error) || is_retired(&error) => Err(error),
                     // The work itself has failed. The inner error is not retried.
                     Err(error) => Ok(Err(error)),
                 }
@@ -142,6 +140,11 @@ impl Client {
         });
         begun.await?
     }
+}
+
+/// Whether the node no longer serves its store, so that another endpoint must do the work.
+fn is_retired(error: &Error) -> bool {
+    matches!(error.reason(), Some(Reason::Fenced | Reason::StoreReplaced))
 }
 
 fn steps<M, T>(

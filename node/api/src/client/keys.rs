@@ -31,14 +31,17 @@ calls! {
 }
 
 impl Client {
-    /// Erases the key with this name.
+    /// Erases the key with this name. Fails with `DATA_UNCOVERED` if data of its streams stays readable;
+    /// [`Client::erase`] has the option `accept_uncovered`.
     pub async fn erase_key(&self, name: &str) -> Result<v1::EraseResponse, Error> {
-        self.erase(v1::EraseRequest { target: Some(Target::Key(name.to_owned())) }).await
+        let target = Some(Target::Key(name.to_owned()));
+        self.erase(v1::EraseRequest { target, accept_uncovered: false }).await
     }
 
-    /// Erases the key of a stream that has its own key.
+    /// Like [`Client::erase_key`], for a stream that has its own key.
     pub async fn erase_stream(&self, stream_id: &str) -> Result<v1::EraseResponse, Error> {
-        self.erase(v1::EraseRequest { target: Some(Target::StreamId(stream_id.to_owned())) }).await
+        let target = Some(Target::StreamId(stream_id.to_owned()));
+        self.erase(v1::EraseRequest { target, accept_uncovered: false }).await
     }
 
     /// Lists all rules. An error ends the list.

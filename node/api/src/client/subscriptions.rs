@@ -47,14 +47,14 @@ calls! {
     /// Tests whether a subscription exists.
     call subscription_exists(ExistsSubscriptionRequest) -> ExistsSubscriptionResponse;
     /// Moves the checkpoint backward or forward.
-    call reset_subscription(ResetSubscriptionRequest) -> ResetSubscriptionResponse;
+    call_long reset_subscription(ResetSubscriptionRequest) -> ResetSubscriptionResponse;
     /// Acknowledges all events up to and including one. Never moves the checkpoint backward.
     call ack_subscription(AckRequest) -> AckResponse;
     /// Delivers parked events again. If the first answer is lost, the retry counts only the events that were still
     /// parked.
-    call replay_parked(ReplayParkedRequest) -> ReplayParkedResponse;
+    call_long replay_parked(ReplayParkedRequest) -> ReplayParkedResponse;
     /// Discards parked events. If the first answer is lost, the retry counts only the events that were still parked.
-    call discard_parked(DiscardParkedRequest) -> DiscardParkedResponse;
+    call_long discard_parked(DiscardParkedRequest) -> DiscardParkedResponse;
     /// Returns the health of one subscription or of all. One attempt may use the whole deadline, because events are
     /// counted.
     call_long subscription_health(SubscriptionHealthRequest) -> SubscriptionHealthResponse;

@@ -134,6 +134,13 @@ fn invalid_import_line_is_reported_before_sending() {
 }
 
 #[test]
+fn empty_input_for_data_appends_nothing() {
+    let append = ["append", "s", "--type", "T", "--data", "-", "-e", &unused_address()];
+    let (_, _, stderr) = ended(reckon().args(append).stdin(Stdio::null()));
+    assert!(stderr.contains("error: `--data -` is empty"), "{stderr}");
+}
+
+#[test]
 fn failed_append_names_unread_input_and_id() {
     let append = ["append", "s", "--type", "T", "--timeout", "100ms", "-e", &unused_address()];
     let (_, _, stderr) = ended(reckon().args(append).stdin(Stdio::piped()));

@@ -115,12 +115,15 @@ func (r run) apply(verb string, words []string) (any, error) {
 		request := parse(&reckonv1.EncryptRequest{}, `{"rule": {"streamId": %q}}`, name)
 		return silently(reckon.Call(ctx, store, reckonv1.NewKeysClient(store.Conn()).Encrypt, request))
 	case "erase":
-		type erase func(context.Context, string) (*reckonv1.EraseResponse, error)
+		type erase func(context.Context, string, ...reckon.EraseOption) (*reckonv1.EraseResponse, error)
 		answer, err := find(map[string]erase{"stream": store.EraseStream, "key": store.EraseKey}, word)(ctx, name)
 		return answer.GetChanged(), err
 	case "accept":
 		*r.accepts = true
 		return "", nil
+	case "erase-uncovered":
+		answer, err := store.EraseStream(ctx, name, reckon.AcceptUncovered())
+		return answer.GetReadableEvents(), err
 	case "break-upcast":
 		const schema = `{"eventType": %q, "version": 2, "definition": {"upcasts": [{"fromVersion": 1, "transform": %q}]}}`
 		request := parse(&reckonv1.RegisterSchemaRequest{}, schema, name, `{"data": event.data.missing}`)
@@ -304,7 +307,7 @@ func decide[Value any](r run, value string, every uint) (any, error) {
 	if errors.As(err, new(*reckon.IncompleteError)) {
 		return "incomplete", nil
 	}
-	if !reflect.DeepEqual(decision.State, state) {
+	if err == nil && !reflect.DeepEqual(decision.State, state) {
 		r.Errorf("the state is %v", decision.State)
 	}
 	if decision.Doubt {

@@ -61,21 +61,31 @@ func (c *Client) TruncateStream(ctx context.Context, stream string, before uint6
 	return Call(ctx, c, c.streams.Truncate, &reckonv1.TruncateRequest{StreamId: stream, BeforeVersion: before})
 }
 
-// EraseStream erases the encryption key of a stream. Data that may stay readable is in the result, and is logged.
-func (c *Client) EraseStream(ctx context.Context, stream string) (*reckonv1.EraseResponse, error) {
-	return c.erase(ctx, &reckonv1.EraseRequest{Target: &reckonv1.EraseRequest_StreamId{StreamId: stream}})
+// EraseOption changes an erasure.
+type EraseOption func(*reckonv1.EraseRequest)
+
+// AcceptUncovered lets an erasure succeed although data of the key's streams stays readable. The result names that data.
+func AcceptUncovered() EraseOption {
+	return func(request *reckonv1.EraseRequest) { request.AcceptUncovered = true }
+}
+
+// EraseStream erases the encryption key of a stream, and then fails with DATA_UNCOVERED if other data of it is readable.
+func (c *Client) EraseStream(ctx context.Context, stream string, options ...EraseOption) (*reckonv1.EraseResponse, error) {
+	return c.erase(ctx, &reckonv1.EraseRequest{Target: &reckonv1.EraseRequest_StreamId{StreamId: stream}}, options)
 }
 
 // EraseKey is [Client.EraseStream] for a key that streams can share.
-func (c *Client) EraseKey(ctx context.Context, key string) (*reckonv1.EraseResponse, error) {
-	return c.erase(ctx, &reckonv1.EraseRequest{Target: &reckonv1.EraseRequest_Key{Key: key}})
+func (c *Client) EraseKey(ctx context.Context, key string, options ...EraseOption) (*reckonv1.EraseResponse, error) {
+	return c.erase(ctx, &reckonv1.EraseRequest{Target: &reckonv1.EraseRequest_Key{Key: key}}, options)
 }
 
-func (c *Client) erase(ctx context.Context, request *reckonv1.EraseRequest) (*reckonv1.EraseResponse, error) {
+func (c *Client) erase(ctx context.Context, request *reckonv1.EraseRequest, options []EraseOption) (*reckonv1.EraseResponse, error) {
+	for _, option := range options {
+		option(request)
+	}
 	answer, err := Call(ctx, c, c.streams.Erase, request)
-	places := len(answer.GetUncovered()) + len(answer.GetVersionedLocations())
-	if places > 0 || answer.GetReadableEvents() || answer.GetRestored() {
-		slog.WarnContext(ctx, "reckon: data may stay readable after an erasure; the result says where",
+	if len(answer.GetVersionedLocations()) > 0 || answer.GetRestored() {
+		slog.WarnContext(ctx, "reckon: backups may keep a key after its erasure; the result says where",
 			"key", cmp.Or(request.GetKey(), request.GetStreamId()))
 	}
 	return answer, err

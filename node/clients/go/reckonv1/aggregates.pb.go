@@ -34,13 +34,17 @@ type EventSelection struct {
 	UntilUs     *uint64      `protobuf:"varint,4,opt,name=until_us,json=untilUs,proto3,oneof" json:"until_us,omitempty"`
 	Consistency *Consistency `protobuf:"bytes,5,opt,name=consistency,proto3" json:"consistency,omitempty"`
 	// Aggregates events in the current schema version of their type, as in ReadRequest. Snapshots are not upcast, so
-	// `from_snapshot` then needs `snapshot_schema_version`.
+	// `from_snapshot` then needs `snapshot_schema_version`. Without `upcast`, a fold or sum is refused with
+	// MIXED_SCHEMA_VERSIONS if it selects several versions of a type, and a step between them changes a value that it uses.
 	Upcast bool `protobuf:"varint,6,opt,name=upcast,proto3" json:"upcast,omitempty"`
-	// Aggregates the remaining events if selected ones are removed, or if the store cannot tell that. Otherwise the call is
-	// refused with EVENTS_MISSING.
+	// Aggregates the remaining events if selected ones are removed or erased, or if the store cannot tell that. Otherwise
+	// the call is refused with EVENTS_MISSING.
 	AcceptIncomplete bool `protobuf:"varint,10,opt,name=accept_incomplete,json=acceptIncomplete,proto3" json:"accept_incomplete,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// With `upcast`: aggregates an event whose upcast fails in its older version. Without it: aggregates mixed versions as
+	// they are stored.
+	AcceptUnconverted bool `protobuf:"varint,15,opt,name=accept_unconverted,json=acceptUnconverted,proto3" json:"accept_unconverted,omitempty"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *EventSelection) Reset() {
@@ -129,6 +133,13 @@ func (x *EventSelection) GetUpcast() bool {
 func (x *EventSelection) GetAcceptIncomplete() bool {
 	if x != nil {
 		return x.AcceptIncomplete
+	}
+	return false
+}
+
+func (x *EventSelection) GetAcceptUnconverted() bool {
+	if x != nil {
+		return x.AcceptUnconverted
 	}
 	return false
 }
@@ -297,13 +308,14 @@ type CoveredEvents struct {
 	FilterFailures *FilterFailures `protobuf:"bytes,20,opt,name=filter_failures,json=filterFailures,proto3" json:"filter_failures,omitempty"`
 	// With `upcast`: the events that were aggregated in an older schema version. Absent: none.
 	UpcastFailures *UpcastFailures `protobuf:"bytes,21,opt,name=upcast_failures,json=upcastFailures,proto3" json:"upcast_failures,omitempty"`
-	// The selected events that were skipped because their data is erased. `events` does not count them.
+	// Only with `accept_incomplete`: the selected events whose data is erased. `events` does not count them.
 	ErasedEvents uint64 `protobuf:"varint,22,opt,name=erased_events,json=erasedEvents,proto3" json:"erased_events,omitempty"`
 	// Only with `accept_incomplete`: the store cannot tell whether a removed event was selected.
 	Doubt bool `protobuf:"varint,23,opt,name=doubt,proto3" json:"doubt,omitempty"`
 	// Why the fold has ignored its snapshot or, with `snapshot_version`, has used it unchecked. Empty: neither.
 	SnapshotNotice string `protobuf:"bytes,24,opt,name=snapshot_notice,json=snapshotNotice,proto3" json:"snapshot_notice,omitempty"`
 	// Only for a fold with `upcast`: the metadata for a snapshot of its state, a JSON object that records the upcasts.
+	// Empty if the state has events that `accept_unconverted` has accepted.
 	SnapshotMetadata string `protobuf:"bytes,25,opt,name=snapshot_metadata,json=snapshotMetadata,proto3" json:"snapshot_metadata,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache
@@ -1076,7 +1088,7 @@ var File_reckon_v1_aggregates_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_aggregates_proto_rawDesc = "" +
 	"\n" +
-	"\x1areckon/v1/aggregates.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\"\xd8\x02\n" +
+	"\x1areckon/v1/aggregates.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\"\x87\x03\n" +
 	"\x0eEventSelection\x124\n" +
 	"\x06stream\x18\x01 \x01(\v2\x1a.reckon.v1.StreamSelectionH\x00R\x06stream\x12-\n" +
 	"\x03all\x18\x02 \x01(\v2\x19.reckon.v1.StoreSelectionH\x00R\x03all\x12\x1e\n" +
@@ -1085,7 +1097,8 @@ const file_reckon_v1_aggregates_proto_rawDesc = "" +
 	"\vconsistency\x18\x05 \x01(\v2\x16.reckon.v1.ConsistencyR\vconsistency\x12\x16\n" +
 	"\x06upcast\x18\x06 \x01(\bR\x06upcast\x12+\n" +
 	"\x11accept_incomplete\x18\n" +
-	" \x01(\bR\x10acceptIncompleteB\b\n" +
+	" \x01(\bR\x10acceptIncomplete\x12-\n" +
+	"\x12accept_unconverted\x18\x0f \x01(\bR\x11acceptUnconvertedB\b\n" +
 	"\x06sourceB\v\n" +
 	"\t_since_usB\v\n" +
 	"\t_until_us\"\x9a\x01\n" +

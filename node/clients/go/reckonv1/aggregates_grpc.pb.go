@@ -31,7 +31,7 @@ const (
 // Aggregates the JSON data of events in the store, so that clients do not have to read the events. Any node accepts
 // every call. Numbers are added exactly: the whole part has up to 128 bits, and there are up to 38 decimals. If an event
 // cannot be aggregated, the refusal has the reason NOT_AGGREGATABLE and names the event. An event without data has no
-// fields. Erased events are skipped.
+// fields.
 type AggregatesClient interface {
 	// Folds the data of events into one state, a JSON object. Each field of an event's data changes the field of the
 	// state with the same name. `{"$sum": 5}` adds 5 to a number, or to 0 if the field is missing. `{"$overwrite": 5}`
@@ -101,7 +101,7 @@ func (c *aggregatesClient) ListTypes(ctx context.Context, in *ListTypesRequest, 
 // Aggregates the JSON data of events in the store, so that clients do not have to read the events. Any node accepts
 // every call. Numbers are added exactly: the whole part has up to 128 bits, and there are up to 38 decimals. If an event
 // cannot be aggregated, the refusal has the reason NOT_AGGREGATABLE and names the event. An event without data has no
-// fields. Erased events are skipped.
+// fields.
 type AggregatesServer interface {
 	// Folds the data of events into one state, a JSON object. Each field of an event's data changes the field of the
 	// state with the same name. `{"$sum": 5}` adds 5 to a number, or to 0 if the field is missing. `{"$overwrite": 5}`

@@ -747,9 +747,13 @@ type RestoreArchiveRequest struct {
 	// The events are appended to this stream, which must differ from `stream_id`. They get new versions and positions.
 	TargetStreamId string `protobuf:"bytes,3,opt,name=target_stream_id,json=targetStreamId,proto3" json:"target_stream_id,omitempty"`
 	// The `next_page_token` of the previous answer. Empty: the first page.
-	PageToken     string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	PageToken string `protobuf:"bytes,4,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
+	// Restores all archives of a stream although versions before or between them are missing.
+	AcceptIncomplete bool `protobuf:"varint,5,opt,name=accept_incomplete,json=acceptIncomplete,proto3" json:"accept_incomplete,omitempty"`
+	// Appends events although the target has later ones from an earlier restore.
+	AcceptOutOfOrder bool `protobuf:"varint,6,opt,name=accept_out_of_order,json=acceptOutOfOrder,proto3" json:"accept_out_of_order,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RestoreArchiveRequest) Reset() {
@@ -810,6 +814,20 @@ func (x *RestoreArchiveRequest) GetPageToken() string {
 	return ""
 }
 
+func (x *RestoreArchiveRequest) GetAcceptIncomplete() bool {
+	if x != nil {
+		return x.AcceptIncomplete
+	}
+	return false
+}
+
+func (x *RestoreArchiveRequest) GetAcceptOutOfOrder() bool {
+	if x != nil {
+		return x.AcceptOutOfOrder
+	}
+	return false
+}
+
 type RestoreArchiveResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of appended events.
@@ -818,7 +836,7 @@ type RestoreArchiveResponse struct {
 	Skipped uint64 `protobuf:"varint,2,opt,name=skipped,proto3" json:"skipped,omitempty"`
 	// The number of restored or skipped events that have a new id in the target, because a different event has theirs.
 	Renamed uint64 `protobuf:"varint,4,opt,name=renamed,proto3" json:"renamed,omitempty"`
-	// An event was appended behind later ones, which the target had from an earlier restore.
+	// Only with `accept_out_of_order`: an event was appended behind later ones of an earlier restore.
 	OutOfOrder bool `protobuf:"varint,5,opt,name=out_of_order,json=outOfOrder,proto3" json:"out_of_order,omitempty"`
 	// The number of restored or skipped events whose data is erased.
 	Erased uint64 `protobuf:"varint,6,opt,name=erased,proto3" json:"erased,omitempty"`
@@ -948,13 +966,15 @@ const file_reckon_v1_archives_proto_rawDesc = "" +
 	"\x16DeleteArchivesResponse\x12.\n" +
 	"\barchives\x18\x01 \x03(\v2\x12.reckon.v1.ArchiveR\barchives\x12\x19\n" +
 	"\bhas_more\x18\x02 \x01(\bR\ahasMore\x12\x18\n" +
-	"\anotices\x18\x03 \x03(\tR\anotices\"\x8f\x01\n" +
+	"\anotices\x18\x03 \x03(\tR\anotices\"\xeb\x01\n" +
 	"\x15RestoreArchiveRequest\x12\x1b\n" +
 	"\tstream_id\x18\x01 \x01(\tR\bstreamId\x12\x10\n" +
 	"\x03key\x18\x02 \x01(\tR\x03key\x12(\n" +
 	"\x10target_stream_id\x18\x03 \x01(\tR\x0etargetStreamId\x12\x1d\n" +
 	"\n" +
-	"page_token\x18\x04 \x01(\tR\tpageToken\"\xca\x01\n" +
+	"page_token\x18\x04 \x01(\tR\tpageToken\x12+\n" +
+	"\x11accept_incomplete\x18\x05 \x01(\bR\x10acceptIncomplete\x12-\n" +
+	"\x13accept_out_of_order\x18\x06 \x01(\bR\x10acceptOutOfOrder\"\xca\x01\n" +
 	"\x16RestoreArchiveResponse\x12\x1a\n" +
 	"\brestored\x18\x01 \x01(\x04R\brestored\x12\x18\n" +
 	"\askipped\x18\x02 \x01(\x04R\askipped\x12\x18\n" +

@@ -77,9 +77,11 @@ type CreateBackupRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
 	// How the uploaded files are checked. The backup is listed only after this check.
-	Verification  Verification `protobuf:"varint,2,opt,name=verification,proto3,enum=reckon.v1.Verification" json:"verification,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Verification Verification `protobuf:"varint,2,opt,name=verification,proto3,enum=reckon.v1.Verification" json:"verification,omitempty"`
+	// Also backs up a store that a promotion has closed. Otherwise that store refuses with STORE_REPLACED.
+	AcceptReplaced bool `protobuf:"varint,3,opt,name=accept_replaced,json=acceptReplaced,proto3" json:"accept_replaced,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *CreateBackupRequest) Reset() {
@@ -124,6 +126,13 @@ func (x *CreateBackupRequest) GetVerification() Verification {
 		return x.Verification
 	}
 	return Verification_VERIFICATION_UNSPECIFIED
+}
+
+func (x *CreateBackupRequest) GetAcceptReplaced() bool {
+	if x != nil {
+		return x.AcceptReplaced
+	}
+	return false
 }
 
 type CreateBackupResponse struct {
@@ -705,9 +714,11 @@ type ListBackupsRequest struct {
 	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
 	// The id of the store. Absent: the node's own store. If the node does not belong to a store yet: the store whose
 	// backups are in the repository, if there is only one.
-	ClusterId     string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
+	// As in CreateBackupRequest. A request with `cluster_id` does not need it.
+	AcceptReplaced bool `protobuf:"varint,3,opt,name=accept_replaced,json=acceptReplaced,proto3" json:"accept_replaced,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *ListBackupsRequest) Reset() {
@@ -752,6 +763,13 @@ func (x *ListBackupsRequest) GetClusterId() string {
 		return x.ClusterId
 	}
 	return ""
+}
+
+func (x *ListBackupsRequest) GetAcceptReplaced() bool {
+	if x != nil {
+		return x.AcceptReplaced
+	}
+	return false
 }
 
 type ListBackupsResponse struct {
@@ -830,10 +848,12 @@ type VerifyBackupRequest struct {
 	// As in ListBackupsRequest.
 	ClusterId string `protobuf:"bytes,2,opt,name=cluster_id,json=clusterId,proto3" json:"cluster_id,omitempty"`
 	// A backup, or an increment with the backup and the increments before it. Absent: the newest point.
-	BackupId      string       `protobuf:"bytes,3,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
-	Verification  Verification `protobuf:"varint,4,opt,name=verification,proto3,enum=reckon.v1.Verification" json:"verification,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	BackupId     string       `protobuf:"bytes,3,opt,name=backup_id,json=backupId,proto3" json:"backup_id,omitempty"`
+	Verification Verification `protobuf:"varint,4,opt,name=verification,proto3,enum=reckon.v1.Verification" json:"verification,omitempty"`
+	// As in ListBackupsRequest.
+	AcceptReplaced bool `protobuf:"varint,5,opt,name=accept_replaced,json=acceptReplaced,proto3" json:"accept_replaced,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *VerifyBackupRequest) Reset() {
@@ -892,6 +912,13 @@ func (x *VerifyBackupRequest) GetVerification() Verification {
 		return x.Verification
 	}
 	return Verification_VERIFICATION_UNSPECIFIED
+}
+
+func (x *VerifyBackupRequest) GetAcceptReplaced() bool {
+	if x != nil {
+		return x.AcceptReplaced
+	}
+	return false
 }
 
 type VerifyBackupResponse struct {
@@ -1094,9 +1121,11 @@ type PruneBackupsRequest struct {
 	DryRun bool `protobuf:"varint,4,opt,name=dry_run,json=dryRun,proto3" json:"dry_run,omitempty"`
 	// Keeps every point of a continuous backup within this time, in milliseconds: all backups and increments from the
 	// last backup before it. Earlier increments are deleted. 0: increments stay as long as a backup before them does.
-	WindowMs      uint64 `protobuf:"varint,5,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	WindowMs uint64 `protobuf:"varint,5,opt,name=window_ms,json=windowMs,proto3" json:"window_ms,omitempty"`
+	// As in CreateBackupRequest.
+	AcceptReplaced bool `protobuf:"varint,6,opt,name=accept_replaced,json=acceptReplaced,proto3" json:"accept_replaced,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *PruneBackupsRequest) Reset() {
@@ -1162,6 +1191,13 @@ func (x *PruneBackupsRequest) GetWindowMs() uint64 {
 		return x.WindowMs
 	}
 	return 0
+}
+
+func (x *PruneBackupsRequest) GetAcceptReplaced() bool {
+	if x != nil {
+		return x.AcceptReplaced
+	}
+	return false
 }
 
 type PruneBackupsResponse struct {
@@ -1487,9 +1523,12 @@ type RestoreRequest struct {
 	VolumeId string `protobuf:"bytes,7,opt,name=volume_id,json=volumeId,proto3" json:"volume_id,omitempty"`
 	// Opens the store to clients immediately. Otherwise it must be opened with Activate, even if the store that was
 	// backed up was open.
-	Activate      bool `protobuf:"varint,8,opt,name=activate,proto3" json:"activate,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Activate bool `protobuf:"varint,8,opt,name=activate,proto3" json:"activate,omitempty"`
+	// Restores a point that may lack requested events, or revocations that the location has lost. Otherwise such a point
+	// is refused with BACKUP_INCOMPLETE.
+	AcceptIncomplete bool `protobuf:"varint,9,opt,name=accept_incomplete,json=acceptIncomplete,proto3" json:"accept_incomplete,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *RestoreRequest) Reset() {
@@ -1587,6 +1626,13 @@ func (x *RestoreRequest) GetVolumeId() string {
 func (x *RestoreRequest) GetActivate() bool {
 	if x != nil {
 		return x.Activate
+	}
+	return false
+}
+
+func (x *RestoreRequest) GetAcceptIncomplete() bool {
+	if x != nil {
+		return x.AcceptIncomplete
 	}
 	return false
 }
@@ -2248,10 +2294,11 @@ var File_reckon_v1_backup_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\n" +
-	"\x16reckon/v1/backup.proto\x12\treckon.v1\x1a\x17reckon/v1/cluster.proto\x1a\x16reckon/v1/rights.proto\"d\n" +
+	"\x16reckon/v1/backup.proto\x12\treckon.v1\x1a\x17reckon/v1/cluster.proto\x1a\x16reckon/v1/rights.proto\"\x8d\x01\n" +
 	"\x13CreateBackupRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12;\n" +
-	"\fverification\x18\x02 \x01(\x0e2\x17.reckon.v1.VerificationR\fverification\"\x90\x01\n" +
+	"\fverification\x18\x02 \x01(\x0e2\x17.reckon.v1.VerificationR\fverification\x12'\n" +
+	"\x0faccept_replaced\x18\x03 \x01(\bR\x0eacceptReplaced\"\x90\x01\n" +
 	"\x14CreateBackupResponse\x127\n" +
 	"\bprogress\x18\x01 \x01(\v2\x19.reckon.v1.BackupProgressH\x00R\bprogress\x124\n" +
 	"\acreated\x18\x02 \x01(\v2\x18.reckon.v1.CreatedBackupH\x00R\acreatedB\t\n" +
@@ -2308,11 +2355,12 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\vto_position\x18\x02 \x01(\x04R\n" +
 	"toPosition\x12\x17\n" +
 	"\afrom_us\x18\x03 \x01(\x04R\x06fromUs\x12\x13\n" +
-	"\x05to_us\x18\x04 \x01(\x04R\x04toUs\"E\n" +
+	"\x05to_us\x18\x04 \x01(\x04R\x04toUs\"n\n" +
 	"\x12ListBackupsRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x1d\n" +
 	"\n" +
-	"cluster_id\x18\x02 \x01(\tR\tclusterId\"\x8e\x02\n" +
+	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12'\n" +
+	"\x0faccept_replaced\x18\x03 \x01(\bR\x0eacceptReplaced\"\x8e\x02\n" +
 	"\x13ListBackupsResponse\x12+\n" +
 	"\abackups\x18\x01 \x03(\v2\x11.reckon.v1.BackupR\abackups\x12N\n" +
 	"\n" +
@@ -2323,13 +2371,14 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\tsuccessor\x18\x04 \x01(\tR\tsuccessor\x1a=\n" +
 	"\x0fUnreadableEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xa0\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\xc9\x01\n" +
 	"\x13VerifyBackupRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x1d\n" +
 	"\n" +
 	"cluster_id\x18\x02 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tbackup_id\x18\x03 \x01(\tR\bbackupId\x12;\n" +
-	"\fverification\x18\x04 \x01(\x0e2\x17.reckon.v1.VerificationR\fverification\"\x8b\x01\n" +
+	"\fverification\x18\x04 \x01(\x0e2\x17.reckon.v1.VerificationR\fverification\x12'\n" +
+	"\x0faccept_replaced\x18\x05 \x01(\bR\x0eacceptReplaced\"\x8b\x01\n" +
 	"\x14VerifyBackupResponse\x127\n" +
 	"\bprogress\x18\x01 \x01(\v2\x19.reckon.v1.BackupProgressH\x00R\bprogress\x12/\n" +
 	"\bverified\x18\x02 \x01(\v2\x11.reckon.v1.BackupH\x00R\bverifiedB\t\n" +
@@ -2339,13 +2388,14 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\tbackup_id\x18\x02 \x01(\tR\bbackupId\"`\n" +
 	"\x14DeleteBackupResponse\x12#\n" +
 	"\rremoved_files\x18\x01 \x01(\x04R\fremovedFiles\x12#\n" +
-	"\rremoved_bytes\x18\x02 \x01(\x04R\fremovedBytes\"\xa0\x01\n" +
+	"\rremoved_bytes\x18\x02 \x01(\x04R\fremovedBytes\"\xc9\x01\n" +
 	"\x13PruneBackupsRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12\x1b\n" +
 	"\tkeep_last\x18\x02 \x01(\x04R\bkeepLast\x12$\n" +
 	"\x0ekeep_within_ms\x18\x03 \x01(\x04R\fkeepWithinMs\x12\x17\n" +
 	"\adry_run\x18\x04 \x01(\bR\x06dryRun\x12\x1b\n" +
-	"\twindow_ms\x18\x05 \x01(\x04R\bwindowMs\"\x8e\x01\n" +
+	"\twindow_ms\x18\x05 \x01(\x04R\bwindowMs\x12'\n" +
+	"\x0faccept_replaced\x18\x06 \x01(\bR\x0eacceptReplaced\"\x8e\x01\n" +
 	"\x14PruneBackupsResponse\x12\x18\n" +
 	"\aremoved\x18\x01 \x03(\tR\aremoved\x12\x12\n" +
 	"\x04kept\x18\x02 \x01(\x04R\x04kept\x12#\n" +
@@ -2366,7 +2416,7 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\fhas_versions\x18\x05 \x01(\bR\vhasVersions\"#\n" +
 	"\x0fTakeOverRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\"\x12\n" +
-	"\x10TakeOverResponse\"\x83\x02\n" +
+	"\x10TakeOverResponse\"\xb0\x02\n" +
 	"\x0eRestoreRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\x12&\n" +
 	"\x0ffrom_cluster_id\x18\x02 \x01(\tR\rfromClusterId\x12\x1c\n" +
@@ -2376,7 +2426,8 @@ const file_reckon_v1_backup_proto_rawDesc = "" +
 	"\n" +
 	"cluster_id\x18\x06 \x01(\tR\tclusterId\x12\x1b\n" +
 	"\tvolume_id\x18\a \x01(\tR\bvolumeId\x12\x1a\n" +
-	"\bactivate\x18\b \x01(\bR\bactivateB\a\n" +
+	"\bactivate\x18\b \x01(\bR\bactivate\x12+\n" +
+	"\x11accept_incomplete\x18\t \x01(\bR\x10acceptIncompleteB\a\n" +
 	"\x05point\"\x8d\x01\n" +
 	"\x0fRestoreResponse\x127\n" +
 	"\bprogress\x18\x01 \x01(\v2\x19.reckon.v1.BackupProgressH\x00R\bprogress\x126\n" +

@@ -185,7 +185,7 @@ type ConsistencyResult int32
 const (
 	ConsistencyResult_CONSISTENCY_RESULT_UNKNOWN     ConsistencyResult = 0 // not checked yet
 	ConsistencyResult_CONSISTENCY_RESULT_HEALTHY     ConsistencyResult = 1
-	ConsistencyResult_CONSISTENCY_RESULT_DEGRADED    ConsistencyResult = 2 // the store works, but has a problem or an unfinished change
+	ConsistencyResult_CONSISTENCY_RESULT_DEGRADED    ConsistencyResult = 2 // the store has a problem or an unfinished change; see `Check.fails_calls`
 	ConsistencyResult_CONSISTENCY_RESULT_NO_QUORUM   ConsistencyResult = 3 // fewer than a majority of the voters answer this node, so it cannot serve writes
 	ConsistencyResult_CONSISTENCY_RESULT_SPLIT_BRAIN ConsistencyResult = 4 // members have different histories
 )
@@ -1531,7 +1531,10 @@ type Check struct {
 	//	*Check_Leader
 	//	*Check_Log
 	//	*Check_Quorum
-	Data          isCheck_Data `protobuf_oneof:"data"`
+	Data isCheck_Data `protobuf_oneof:"data"`
+	// A cause of `degraded` fails calls of clients: no member can read all events, the store is closed, or appends are
+	// refused.
+	FailsCalls    bool `protobuf:"varint,10,opt,name=fails_calls,json=failsCalls,proto3" json:"fails_calls,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1642,6 +1645,13 @@ func (x *Check) GetQuorum() *QuorumMargin {
 		}
 	}
 	return nil
+}
+
+func (x *Check) GetFailsCalls() bool {
+	if x != nil {
+		return x.FailsCalls
+	}
+	return false
 }
 
 type isCheck_Data interface {
@@ -2712,7 +2722,7 @@ const file_reckon_v1_health_proto_rawDesc = "" +
 	"\anode_id\x18\x03 \x01(\x04R\x06nodeId\x12\x13\n" +
 	"\x05at_us\x18\x04 \x01(\x04R\x04atUs\x12\x1f\n" +
 	"\vduration_us\x18\x05 \x01(\x04R\n" +
-	"durationUs\"\x99\x03\n" +
+	"durationUs\"\xba\x03\n" +
 	"\x05Check\x12(\n" +
 	"\x04kind\x18\x01 \x01(\x0e2\x14.reckon.v1.CheckKindR\x04kind\x124\n" +
 	"\x06status\x18\x02 \x01(\x0e2\x1c.reckon.v1.ConsistencyResultR\x06status\x12\x18\n" +
@@ -2725,7 +2735,10 @@ const file_reckon_v1_health_proto_rawDesc = "" +
 	"membership\x124\n" +
 	"\x06leader\x18\a \x01(\v2\x1a.reckon.v1.LeaderConsensusH\x00R\x06leader\x12-\n" +
 	"\x03log\x18\b \x01(\v2\x19.reckon.v1.LogConsistencyH\x00R\x03log\x121\n" +
-	"\x06quorum\x18\t \x01(\v2\x17.reckon.v1.QuorumMarginH\x00R\x06quorumB\x06\n" +
+	"\x06quorum\x18\t \x01(\v2\x17.reckon.v1.QuorumMarginH\x00R\x06quorum\x12\x1f\n" +
+	"\vfails_calls\x18\n" +
+	" \x01(\bR\n" +
+	"failsCallsB\x06\n" +
 	"\x04data\"\xaf\x01\n" +
 	"\x13MembershipConsensus\x12\x18\n" +
 	"\achecked\x18\x01 \x01(\rR\achecked\x12\x1c\n" +

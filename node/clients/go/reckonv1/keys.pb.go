@@ -1422,9 +1422,11 @@ type EraseRequest struct {
 	//
 	//	*EraseRequest_Key
 	//	*EraseRequest_StreamId
-	Target        isEraseRequest_Target `protobuf_oneof:"target"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Target isEraseRequest_Target `protobuf_oneof:"target"`
+	// Succeeds although data of the key's streams stays readable, or was not examined. `uncovered` then names it.
+	AcceptUncovered bool `protobuf:"varint,3,opt,name=accept_uncovered,json=acceptUncovered,proto3" json:"accept_uncovered,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *EraseRequest) Reset() {
@@ -1482,6 +1484,13 @@ func (x *EraseRequest) GetStreamId() string {
 	return ""
 }
 
+func (x *EraseRequest) GetAcceptUncovered() bool {
+	if x != nil {
+		return x.AcceptUncovered
+	}
+	return false
+}
+
 type isEraseRequest_Target interface {
 	isEraseRequest_Target()
 }
@@ -1512,7 +1521,7 @@ type EraseResponse struct {
 	BackupLocations uint32 `protobuf:"varint,4,opt,name=backup_locations,json=backupLocations,proto3" json:"backup_locations,omitempty"`
 	// This store was restored from a backup of another store. That store and its backups keep their keys.
 	Restored bool `protobuf:"varint,5,opt,name=restored,proto3" json:"restored,omitempty"`
-	// The data of the key's streams that stays readable, and where more of it may be.
+	// Only with `accept_uncovered`: the data of the key's streams that stays readable, and where more of it may be.
 	Uncovered []*UncoveredData `protobuf:"bytes,6,rep,name=uncovered,proto3" json:"uncovered,omitempty"`
 	// False: a node before version 0.2.3 has answered. It examines less, and names nothing in `uncovered`.
 	Examined bool `protobuf:"varint,7,opt,name=examined,proto3" json:"examined,omitempty"`
@@ -1696,10 +1705,11 @@ const file_reckon_v1_keys_proto_rawDesc = "" +
 	"\x15ForgetLocationRequest\x12\x10\n" +
 	"\x03url\x18\x01 \x01(\tR\x03url\"2\n" +
 	"\x16ForgetLocationResponse\x12\x18\n" +
-	"\achanged\x18\x01 \x01(\bR\achanged\"K\n" +
+	"\achanged\x18\x01 \x01(\bR\achanged\"v\n" +
 	"\fEraseRequest\x12\x12\n" +
 	"\x03key\x18\x01 \x01(\tH\x00R\x03key\x12\x1d\n" +
-	"\tstream_id\x18\x02 \x01(\tH\x00R\bstreamIdB\b\n" +
+	"\tstream_id\x18\x02 \x01(\tH\x00R\bstreamId\x12)\n" +
+	"\x10accept_uncovered\x18\x03 \x01(\bR\x0facceptUncoveredB\b\n" +
 	"\x06target\"\xe3\x02\n" +
 	"\rEraseResponse\x12*\n" +
 	"\x03key\x18\x01 \x01(\v2\x18.reckon.v1.EncryptionKeyR\x03key\x12\x18\n" +

@@ -104,7 +104,10 @@ type ScavengeRequest struct {
 	PageToken string `protobuf:"bytes,9,opt,name=page_token,json=pageToken,proto3" json:"page_token,omitempty"`
 	// Writes the events to the store's archive URL and verifies them before they are removed. Needs feature level 5.
 	// Nodes before version 0.2.1 ignore this field: call `Archives.CheckSupport` first.
-	Archive       bool `protobuf:"varint,10,opt,name=archive,proto3" json:"archive,omitempty"`
+	Archive bool `protobuf:"varint,10,opt,name=archive,proto3" json:"archive,omitempty"`
+	// Succeeds although selected events remain. Otherwise all other events are removed, and the last page fails with
+	// EVENTS_KEPT. A dry run needs no such option.
+	AcceptKept    bool `protobuf:"varint,11,opt,name=accept_kept,json=acceptKept,proto3" json:"accept_kept,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -216,6 +219,13 @@ func (x *ScavengeRequest) GetPageToken() string {
 func (x *ScavengeRequest) GetArchive() bool {
 	if x != nil {
 		return x.Archive
+	}
+	return false
+}
+
+func (x *ScavengeRequest) GetAcceptKept() bool {
+	if x != nil {
+		return x.AcceptKept
 	}
 	return false
 }
@@ -1293,7 +1303,7 @@ var File_reckon_v1_scavenge_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_scavenge_proto_rawDesc = "" +
 	"\n" +
-	"\x18reckon/v1/scavenge.proto\x12\treckon.v1\x1a\x16reckon/v1/rights.proto\"\xc3\x03\n" +
+	"\x18reckon/v1/scavenge.proto\x12\treckon.v1\x1a\x16reckon/v1/rights.proto\"\xe4\x03\n" +
 	"\x0fScavengeRequest\x12\x1d\n" +
 	"\tstream_id\x18\x01 \x01(\tH\x00R\bstreamId\x12\x1a\n" +
 	"\apattern\x18\x02 \x01(\tH\x00R\apattern\x12)\n" +
@@ -1306,7 +1316,9 @@ const file_reckon_v1_scavenge_proto_rawDesc = "" +
 	"\n" +
 	"page_token\x18\t \x01(\tR\tpageToken\x12\x18\n" +
 	"\aarchive\x18\n" +
-	" \x01(\bR\aarchiveB\t\n" +
+	" \x01(\bR\aarchive\x12\x1f\n" +
+	"\vaccept_kept\x18\v \x01(\bR\n" +
+	"acceptKeptB\t\n" +
 	"\astreamsB\x11\n" +
 	"\x0f_before_time_usB\x11\n" +
 	"\x0f_before_versionB\x13\n" +

@@ -503,9 +503,11 @@ type RevokeRequest struct {
 	// Why the target is revoked.
 	Reason string `protobuf:"bytes,2,opt,name=reason,proto3" json:"reason,omitempty"`
 	// Only with `token_id`: when the token expires. Absent: the revocation stays until it is undone.
-	ExpiryUs      *uint64 `protobuf:"varint,3,opt,name=expiry_us,json=expiryUs,proto3,oneof" json:"expiry_us,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	ExpiryUs *uint64 `protobuf:"varint,3,opt,name=expiry_us,json=expiryUs,proto3,oneof" json:"expiry_us,omitempty"`
+	// Revokes an issuer URL that the policy does not name. Otherwise that is refused, because it locks out no caller.
+	AcceptUnmatched bool `protobuf:"varint,4,opt,name=accept_unmatched,json=acceptUnmatched,proto3" json:"accept_unmatched,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *RevokeRequest) Reset() {
@@ -557,6 +559,13 @@ func (x *RevokeRequest) GetExpiryUs() uint64 {
 		return *x.ExpiryUs
 	}
 	return 0
+}
+
+func (x *RevokeRequest) GetAcceptUnmatched() bool {
+	if x != nil {
+		return x.AcceptUnmatched
+	}
+	return false
 }
 
 type RevokeResponse struct {
@@ -938,11 +947,12 @@ const file_reckon_v1_security_proto_rawDesc = "" +
 	"revoked_us\x18\x04 \x01(\x04R\trevokedUs\x12 \n" +
 	"\texpiry_us\x18\x05 \x01(\x04H\x00R\bexpiryUs\x88\x01\x01B\f\n" +
 	"\n" +
-	"_expiry_us\"\x8c\x01\n" +
+	"_expiry_us\"\xb7\x01\n" +
 	"\rRevokeRequest\x123\n" +
 	"\x06target\x18\x01 \x01(\v2\x1b.reckon.v1.RevocationTargetR\x06target\x12\x16\n" +
 	"\x06reason\x18\x02 \x01(\tR\x06reason\x12 \n" +
-	"\texpiry_us\x18\x03 \x01(\x04H\x00R\bexpiryUs\x88\x01\x01B\f\n" +
+	"\texpiry_us\x18\x03 \x01(\x04H\x00R\bexpiryUs\x88\x01\x01\x12)\n" +
+	"\x10accept_unmatched\x18\x04 \x01(\bR\x0facceptUnmatchedB\f\n" +
 	"\n" +
 	"_expiry_us\"_\n" +
 	"\x0eRevokeResponse\x125\n" +

@@ -85,7 +85,8 @@ type StreamsClient interface {
 	// Removes the events of a stream below a version.
 	Truncate(ctx context.Context, in *TruncateRequest, opts ...grpc.CallOption) (*TruncateResponse, error)
 	// Erases an encryption key. The events that it encrypts are read with `erased` and without data from then on, also
-	// from archives and restored backups. Safe to repeat. Needs feature level 5.
+	// from archives and restored backups. If other data of its streams stays readable, the key is erased, and the call
+	// fails with DATA_UNCOVERED. Safe to repeat. Needs feature level 5.
 	Erase(ctx context.Context, in *EraseRequest, opts ...grpc.CallOption) (*EraseResponse, error)
 	// Returns a notice for each change of a stream or subscription, and on request of snapshots, links and schemas: first
 	// the past changes from a position on, then new changes as they happen.
@@ -348,7 +349,8 @@ type StreamsServer interface {
 	// Removes the events of a stream below a version.
 	Truncate(context.Context, *TruncateRequest) (*TruncateResponse, error)
 	// Erases an encryption key. The events that it encrypts are read with `erased` and without data from then on, also
-	// from archives and restored backups. Safe to repeat. Needs feature level 5.
+	// from archives and restored backups. If other data of its streams stays readable, the key is erased, and the call
+	// fails with DATA_UNCOVERED. Safe to repeat. Needs feature level 5.
 	Erase(context.Context, *EraseRequest) (*EraseResponse, error)
 	// Returns a notice for each change of a stream or subscription, and on request of snapshots, links and schemas: first
 	// the past changes from a position on, then new changes as they happen.

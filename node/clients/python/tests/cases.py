@@ -271,6 +271,9 @@ class Steps:
     def accept(self):
         self.conversion["accept_unconverted"] = True
 
+    def erase_uncovered(self):
+        return self.client.erase_stream(self.name, accept_uncovered=True).readable_events
+
     def break_upcast(self):
         definition = {"upcasts": [{"from_version": 1, "transform": '{"data": event.data.missing}'}]}
         request = schemas_pb2.RegisterSchemaRequest(event_type=str(self.name), version=2, definition=definition)

@@ -62,7 +62,8 @@ export async function* changes<E extends EventBody>(
 ): AsyncGenerator<ChangeBatch<E>, void> {
   checkKeys("options", options, [
     "checkpoint",
-    "upcast", "acceptUnconverted",
+    "upcast",
+    "acceptUnconverted",
     "acceptIncomplete",
     "keepRemoved",
     "reader",
@@ -77,7 +78,14 @@ export async function* changes<E extends EventBody>(
   const { onError = (error: Error) => warn(`${subject} keeps trying: ${error.message}`) } = options;
   const reportLack = lackReporter(subject, options);
   const subscription = refer(name);
-  const request = { subscription, checkpoint: options.checkpoint ?? "", upcast, acceptUnconverted, acceptIncomplete, keepRemoved };
+  const request = {
+    subscription,
+    checkpoint: options.checkpoint ?? "",
+    upcast,
+    acceptUnconverted,
+    acceptIncomplete,
+    keepRemoved,
+  };
   let unfinished: Change<E>[] = [];
   let caughtUp = false;
   let isFirstPass = true;

@@ -47,6 +47,7 @@ import {
   truncateStream,
   versionAt,
   type DeleteOptions,
+  type EraseOptions,
   type VersionAtOptions,
 } from "./stream.js";
 import {
@@ -179,14 +180,14 @@ export class Client {
     return truncateStream(this.#connection, stream, before, options);
   }
 
-  /** Erases the encryption key of a stream. Data that may stay readable is in the result, and causes a warning. */
-  async eraseStream(stream: string, options: Abortable = {}): Promise<v1.EraseResponse> {
+  /** Erases the encryption key of a stream, and then fails with `DATA_UNCOVERED` if other data of it is readable. */
+  async eraseStream(stream: string, options: EraseOptions = {}): Promise<v1.EraseResponse> {
     checkArity("eraseStream", arguments.length, 2);
     return erase(this.#connection, "streamId", stream, options);
   }
 
   /** Like `eraseStream`, for a key that streams can share. */
-  async eraseKey(key: string, options: Abortable = {}): Promise<v1.EraseResponse> {
+  async eraseKey(key: string, options: EraseOptions = {}): Promise<v1.EraseResponse> {
     checkArity("eraseKey", arguments.length, 2);
     return erase(this.#connection, "key", key, options);
   }

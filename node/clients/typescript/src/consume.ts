@@ -55,7 +55,15 @@ export interface ConsumeBatchesOptions extends Omit<ConsumeOptions, "concurrency
   maxEvents?: number | undefined;
 }
 
-const OPTIONS = ["extendForMs", "untilCaughtUp", "consumer", "upcast", "acceptUnconverted", "onError", "signal"] as const;
+const OPTIONS = [
+  "extendForMs",
+  "untilCaughtUp",
+  "consumer",
+  "upcast",
+  "acceptUnconverted",
+  "onError",
+  "signal",
+] as const;
 
 export async function consume<E extends EventBody>(
   connection: Connection,
@@ -140,7 +148,15 @@ async function run<E extends EventBody>(
       ),
   };
   const subscription = { kind: { case: "name", value: name } } as const;
-  const open = { subscription, consumer, upcast, acceptUnconverted, pull: true, extendsTimeouts: true, keyWindow: PREFETCH_EVENTS_MAX };
+  const open = {
+    subscription,
+    consumer,
+    upcast,
+    acceptUnconverted,
+    pull: true,
+    extendsTimeouts: true,
+    keyWindow: PREFETCH_EVENTS_MAX,
+  };
   const request = { message: { case: "open", value: open } } as const;
   let hasLeft = false;
   let prefetchPause = 0;

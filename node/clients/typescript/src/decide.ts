@@ -70,7 +70,16 @@ export interface StreamDecision<S> extends Decision<S, Appended> {
 const ALLOWANCES = ["allowRemoved", "allowErased", "allowIncomplete"] as const;
 type Allowance = (typeof ALLOWANCES)[number];
 type Allowances = Partial<Record<Allowance, boolean | undefined>>;
-const DECIDER_KEYS = ["initial", "evolve", "decide", "attempts", ...ALLOWANCES, "upcast", "acceptUnconverted", "signal"] as const;
+const DECIDER_KEYS = [
+  "initial",
+  "evolve",
+  "decide",
+  "attempts",
+  ...ALLOWANCES,
+  "upcast",
+  "acceptUnconverted",
+  "signal",
+] as const;
 
 export async function decide<S, E extends EventBody>(
   connection: Connection,
@@ -119,7 +128,11 @@ export async function decideByQuery<S, E extends EventBody>(
     reports.doubt = true;
   };
   const fold = async () => {
-    const reading = new Reading<E>(connection, { filter: { query } }, { signal, upcast, acceptUnconverted, onLack, onDoubt });
+    const reading = new Reading<E>(
+      connection,
+      { filter: { query } },
+      { signal, upcast, acceptUnconverted, onLack, onDoubt },
+    );
     let state = decider.initial();
     await Reading.visit(reading, (event) => (state = evolve(decider, state, event)));
     return { state, fromPosition: reading.nextPosition };

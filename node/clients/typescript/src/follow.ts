@@ -33,7 +33,8 @@ export async function* follow<E extends EventBody>(
     "stream",
     "filter",
     "from",
-    "upcast", "acceptUnconverted",
+    "upcast",
+    "acceptUnconverted",
     "untilCaughtUp",
     "onCaughtUp",
     "onError",
@@ -41,7 +42,15 @@ export async function* follow<E extends EventBody>(
     "onDoubt",
     "signal",
   ]);
-  const { stream = "$all", from = "start", untilCaughtUp = false, upcast, acceptUnconverted, signal, onCaughtUp } = options;
+  const {
+    stream = "$all",
+    from = "start",
+    untilCaughtUp = false,
+    upcast,
+    acceptUnconverted,
+    signal,
+    onCaughtUp,
+  } = options;
   checkType("untilCaughtUp", untilCaughtUp, "boolean");
   const subject = `the follower of ${stream}`;
   const { onError = (error: Error) => warn(`${subject} keeps trying: ${error.message}`) } = options;

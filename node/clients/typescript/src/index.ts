@@ -36,7 +36,7 @@ export type { RawOptions, RawServices } from "./raw.js";
 export type { Reading, ReadOptions } from "./read.js";
 export type { Filter, From, Lack, Query } from "./selection.js";
 export type { LoadSnapshotOptions, SaveSnapshotOptions, Snapshot } from "./snapshot.js";
-export type { DeleteOptions, VersionAtOptions } from "./stream.js";
+export type { DeleteOptions, EraseOptions, VersionAtOptions } from "./stream.js";
 export type {
   ReplayOptions,
   ResetSubscriptionOptions,

@@ -61,20 +61,21 @@ export async function truncateStream(
   return ask(connection, v1.Streams.method.truncate, request, options.signal);
 }
 
+export interface EraseOptions extends Abortable {
+  /** Succeeds although data of the key's streams stays readable. The result names that data. */
+  acceptUncovered?: boolean | undefined;
+}
+
 export async function erase(
   connection: Connection,
   kind: "streamId" | "key",
   name: string,
-  options: Abortable,
+  options: EraseOptions,
 ): Promise<v1.EraseResponse> {
-  checkKeys("options", options, ["signal"]);
-  const answer = await ask(
-    connection,
-    v1.Streams.method.erase,
-    { target: { case: kind, value: name } },
-    options.signal,
-  );
-  if (answer.readableEvents || answer.uncovered.length > 0 || answer.versionedLocations.length > 0 || answer.restored)
-    warn(`data may stay readable after the erasure of ${name}; the result says where`);
+  checkKeys("options", options, ["acceptUncovered", "signal"]);
+  const request = { target: { case: kind, value: name }, acceptUncovered: options.acceptUncovered === true };
+  const answer = await ask(connection, v1.Streams.method.erase, request, options.signal);
+  if (answer.versionedLocations.length > 0 || answer.restored)
+    warn(`backups may keep the key ${name} after its erasure; the result says where`);
   return answer;
 }

@@ -5,6 +5,7 @@ use futures::TryStreamExt as _;
 use reckon_api::{Client, v1};
 use serde_json::json;
 
+use crate::arguments::completeness::CompletenessArgs;
 use crate::event_ids::name_stream_of_id;
 use crate::failure::Failure;
 use crate::output::progress::ProgressLine;
@@ -43,6 +44,8 @@ enum ArchiveCommand {
         /// The first version to print.
         #[arg(long, value_name = "VERSION", default_value_t = 0)]
         from: u64,
+        #[command(flatten)]
+        completeness: CompletenessArgs,
     },
     /// Download archives, and check their digests and events.
     #[command(after_help = "Examples:\n  reckon archive verify orders-1")]
@@ -55,6 +58,12 @@ enum ArchiveCommand {
         /// The stream that gets the events.
         #[arg(long, value_name = "STREAM")]
         into: String,
+        /// Restore all archives although versions before or between them are missing.
+        #[arg(long)]
+        accept_incomplete: bool,
+        /// Append the events although the target has later ones from an earlier restore.
+        #[arg(long)]
+        accept_out_of_order: bool,
     },
     /// Delete the oldest archives of a stream permanently. Stores that are restored from its backups may lose them too.
     #[command(after_help = "\
@@ -99,14 +108,19 @@ impl Archive {
                 }
                 output.line(if exists { "yes" } else { "no" })
             }
-            ArchiveCommand::Read { selection: Selection { stream, archive }, from } => {
+            ArchiveCommand::Read {
+                selection: Selection { stream, archive },
+                from,
+                completeness,
+            } => {
                 let first = archive.is_empty().then_some(from);
                 if first.is_some() {
                     report_history(client, &stream, from, output).await?;
                 }
+                completeness.apply_to(output);
                 let request =
                     v1::ReadArchiveRequest { stream_id: stream, key: archive, from_version: from };
-                print_versions(client.read_archive(request), first, output).await.map(drop)
+                print_versions(client.read_archive(request), first, output).await
             }
             ArchiveCommand::Verify(Selection { stream, archive }) => {
                 let request = v1::VerifyArchivesRequest {
@@ -121,12 +135,19 @@ impl Archive {
                 let intact: Vec<_> = verified.try_collect().await?;
                 print_total(&intact, "verified", output)
             }
-            ArchiveCommand::Restore { selection: Selection { stream, archive }, into } => {
+            ArchiveCommand::Restore {
+                selection: Selection { stream, archive },
+                into,
+                accept_incomplete,
+                accept_out_of_order,
+            } => {
                 let request = v1::RestoreArchiveRequest {
                     stream_id: stream,
                     key: archive,
                     target_stream_id: into,
                     page_token: String::new(),
+                    accept_incomplete,
+                    accept_out_of_order,
                 };
                 restore(client, request, output).await
             }
@@ -190,7 +211,7 @@ async fn restore(
     }
     if out_of_order {
         report["out_of_order"] = true.into();
-        output.notice("events were appended behind later ones: delete the target and restore again for their order")?;
+        output.notice("events were appended behind later ones")?;
     }
     if renamed > 0 {
         report["renamed"] = renamed.into();

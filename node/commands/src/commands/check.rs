@@ -62,12 +62,12 @@ impl Check {
         }
         print_report(&report, output)?;
         output.flush()?;
-        fail_unless_serving(report.result())
+        fail_unless_serving(&report)
     }
 }
 
-fn fail_unless_serving(result: v1::ConsistencyResult) -> Result<(), Failure> {
-    match result {
+fn fail_unless_serving(report: &v1::ConsistencyReport) -> Result<(), Failure> {
+    match report.result() {
         v1::ConsistencyResult::NoQuorum => {
             Err(Failure::refused(Reason::NoQuorum, "the store has no quorum".to_owned()))
         }
@@ -75,7 +75,15 @@ fn fail_unless_serving(result: v1::ConsistencyResult) -> Result<(), Failure> {
             message: "the members have different histories (split brain)".to_owned(),
             hint: "stop the clients, and keep all volumes until you know which history counts",
         }),
-        _ => Ok(()),
+        _ => report.checks.iter().find(|check| check.fails_calls).map_or(Ok(()), |check| {
+            Err(Failure::Finding {
+                message: format!(
+                    "calls of clients fail: {}",
+                    output::escape_control(&check.message)
+                ),
+                hint: "`reckon status` shows the state of each member",
+            })
+        }),
     }
 }
 
@@ -170,13 +178,17 @@ mod tests {
 
     #[test]
     fn exit_code_tells_whether_the_store_serves() {
-        for (result, expected) in [
-            (v1::ConsistencyResult::Healthy, None),
-            (v1::ConsistencyResult::Degraded, None),
-            (v1::ConsistencyResult::NoQuorum, Some(3)),
-            (v1::ConsistencyResult::SplitBrain, Some(1)),
+        for (result, fails_calls, expected) in [
+            (v1::ConsistencyResult::Healthy, false, None),
+            (v1::ConsistencyResult::Degraded, false, None),
+            (v1::ConsistencyResult::Degraded, true, Some(1)),
+            (v1::ConsistencyResult::NoQuorum, false, Some(3)),
+            (v1::ConsistencyResult::SplitBrain, false, Some(1)),
         ] {
-            let failure = fail_unless_serving(result).err();
+            let mut report = report();
+            report.set_result(result);
+            report.checks[0].fails_calls = fails_calls;
+            let failure = fail_unless_serving(&report).err();
             assert_eq!(failure.map(|it| it.exit_code()), expected, "{result:?}");
         }
     }

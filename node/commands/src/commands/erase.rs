@@ -30,6 +30,9 @@ pub struct Erase {
     /// A stream that has its own key.
     #[arg(long)]
     stream: Option<String>,
+    /// Succeed although data of the key's streams stays readable, and name that data.
+    #[arg(long)]
+    accept_uncovered: bool,
 }
 
 impl Erase {
@@ -41,7 +44,8 @@ impl Erase {
         let name = self.key.as_deref().or(self.stream.as_deref()).unwrap_or_default();
         output.confirmation.ask(&format!("erase all data of the key `{name}`, also in backups"))?;
         let target = self.key.map(Target::Key).or(self.stream.map(Target::StreamId));
-        let answer = client.erase(v1::EraseRequest { target }).await?;
+        let request = v1::EraseRequest { target, accept_uncovered: self.accept_uncovered };
+        let answer = client.erase(request).await?;
         let key = answer.key.unwrap_or_default();
         let uncovered = uncovered_places(&answer.uncovered, answer.examined);
         output.notices(older_node_notice(answer.examined))?;

@@ -85,7 +85,7 @@ struct Rule {
     require_snapshot: bool,
     #[serde(
         default,
-        deserialize_with = "null_as_default",
+        deserialize_with = "read_archive",
         skip_serializing_if = "std::ops::Not::not"
     )]
     archive: bool,
@@ -97,6 +97,12 @@ const fn yes() -> bool {
 
 fn null_as_yes<'de, D: serde::Deserializer<'de>>(from: D) -> Result<bool, D::Error> {
     Option::deserialize(from).map(|given| given.unwrap_or(true))
+}
+
+/// Refuses an empty value, as of an unset variable in a template. The default would remove events for good.
+fn read_archive<'de, D: serde::Deserializer<'de>>(from: D) -> Result<bool, D::Error> {
+    Option::deserialize(from)?
+        .ok_or_else(|| serde::de::Error::custom("archive has no value, must be true or false"))
 }
 
 fn null_as_default<'de, T: Deserialize<'de> + Default, D: serde::Deserializer<'de>>(
@@ -343,6 +349,9 @@ max_hold: 1500ms
             ("{rules: [{max_age: 1d}]}", "pattern"),
             ("{rules: [{pattern: a, max_age: soon}]}", "max_age"),
             ("{rules: [{pattern: a, max_events: 0}]}", "rules[0].max_events is 0"),
+            ("rules:\n  - pattern: a\n    max_events: 1\n    archive:\n", "archive has no value"),
+            ("{rules: [{pattern: a, max_events: 1, archive: null}]}", "archive has no value"),
+            ("{rules: [{pattern: a, max_events: 1, archive: ''}]}", "archive"),
             ("{rules: [], window: soon}", "window"),
             ("{rules: [{pattern: a, age: 1d}]}", "age"),
         ] {
@@ -352,8 +361,9 @@ max_hold: 1500ms
     }
 
     #[test]
-    fn null_fields_count_as_absent() {
-        let long = "{schedule: null, rules: [{pattern: NO, max_events: 1, require_snapshot: null, archive: null}]}";
+    fn null_fields_with_safe_defaults_count_as_absent() {
+        let long =
+            "{schedule: null, rules: [{pattern: NO, max_events: 1, require_snapshot: null}]}";
         assert_eq!(parse(long).unwrap(), parse("rules: [{pattern: 'NO', max_events: 1}]").unwrap());
     }
 }

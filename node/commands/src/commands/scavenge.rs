@@ -42,6 +42,9 @@ pub struct Scavenge {
     /// Also remove events that subscriptions have still to deliver, or links have still to process.
     #[arg(long)]
     ignore_subscriptions: bool,
+    /// Succeed although selected events remain.
+    #[arg(long)]
+    accept_kept: bool,
 }
 
 /// The events to remove: those that all bounds permit.
@@ -86,7 +89,7 @@ struct PrintedKept<'a> {
 
 impl Scavenge {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
-        let (dry_run, is_one_stream) = (self.dry_run, self.stream.is_some());
+        let Self { dry_run, accept_kept, .. } = self;
         let pattern = self.pattern.clone();
         if !dry_run {
             let name = self.stream.as_deref().or(pattern.as_deref()).unwrap_or_default();
@@ -129,19 +132,19 @@ impl Scavenge {
             output.notice("an attempt had no answer, and may have removed further events")?;
         }
         let Some(kept) = last_kept else { return Ok(()) };
-        if dry_run || !is_one_stream {
-            let streams = count(incomplete, "stream");
-            return output.notice(&format!("selected events of {streams} remain"));
+        let remaining = format!("selected events of {} remain", count(incomplete, "stream"));
+        if dry_run || accept_kept {
+            return output.notice(&remaining);
         }
         output.flush()?;
         Err(Failure::Finding {
-            message: format!("not all selected events were removed{}", describe_kept(&kept)),
+            message: format!("{remaining}{}", describe_kept(&kept)),
             hint: match kept.reason() {
                 v1::KeptReason::NoSnapshot => {
-                    "save a snapshot with data, or add --without-snapshot"
+                    "save a snapshot with data, or add --without-snapshot; --accept-kept leaves the events"
                 }
                 v1::KeptReason::Subscription => {
-                    "wait for the delivery, or add --ignore-subscriptions"
+                    "wait for the delivery, or add --ignore-subscriptions; --accept-kept leaves the events"
                 }
                 v1::KeptReason::Changed | v1::KeptReason::Unspecified => "repeat the command",
             },
@@ -163,6 +166,8 @@ impl Scavenge {
             ignore_subscriptions: self.ignore_subscriptions,
             page_token: String::new(),
             archive: self.archive,
+            // The command fails after it has printed the last page.
+            accept_kept: true,
         }
     }
 }

@@ -44,7 +44,15 @@ impl Stores {
                 .list_stores(v1::ListStoresRequest { kubernetes_node })
                 .await
                 .map_err(explain)?;
-            return print_list(&list, output);
+            print_list(&list, output)?;
+            output.flush()?;
+            if list.problems.is_empty() {
+                return Ok(());
+            }
+            return Err(Failure::Finding {
+                message: "the list is not complete".to_owned(),
+                hint: "repeat the command, or name one store",
+            });
         }
         let (mut lists, mut shown) =
             (client.watch_stores(v1::WatchStoresRequest { kubernetes_node }), None);

@@ -82,12 +82,12 @@ pub fn report_left_out(
 }
 
 /// Prints the events of one stream, and reports the versions that are missing between them. `first` is the version
-/// with which they should begin, if that is known. Returns the last version.
+/// with which they should begin, if that is known.
 pub(crate) async fn print_versions(
     mut reading: impl Stream<Item = Result<v1::Event, client::Error>> + Unpin,
     first: Option<u64>,
     output: &mut Output,
-) -> Result<Option<u64>, Failure> {
+) -> Result<(), Failure> {
     let (mut last, mut failures) = (None, Failures::default());
     while let Some(event) = reading.try_next().await? {
         if let Some(expected) = last.map(|last| last + 1).or(first) {
@@ -97,16 +97,15 @@ pub(crate) async fn print_versions(
         failures.add_event(&event);
         last = Some(event.version);
     }
-    failures.report(output)?;
-    Ok(last)
+    failures.report(output)
 }
 
 /// Reports the versions from `from` to below `before`, if there are any.
 pub fn report_gap(from: u64, before: u64, output: &mut Output) -> Result<(), Failure> {
     match before.saturating_sub(from) {
         0 => Ok(()),
-        1 => output.notice(&format!("version {from} was removed and is missing here")),
-        _ => output.notice(&format!(
+        1 => output.report_lack(&format!("version {from} was removed and is missing here")),
+        _ => output.report_lack(&format!(
             "versions {from} to {} were removed and are missing here",
             before - 1
         )),

@@ -23,6 +23,7 @@ struct PrintedCheck<'a> {
     message: &'a str,
     at_us: u64,
     duration_us: u64,
+    fails_calls: bool,
     data: serde_json::Value,
 }
 
@@ -34,6 +35,7 @@ impl<'a> From<&'a v1::ConsistencyReport> for PrintedReport<'a> {
             message: &check.message,
             at_us: check.at_us,
             duration_us: check.duration_us,
+            fails_calls: check.fails_calls,
             data: check.data.as_ref().map_or_default(data),
         });
         Self {

@@ -2,6 +2,8 @@
 //! archives, links, and streams into which an archive was restored.
 
 use std::collections::BTreeSet;
+use std::ops::ControlFlow;
+use std::sync::Arc;
 
 use reckon_api::v1::{DataPlace, UncoveredData};
 use reckon_base::limits;
@@ -32,6 +34,8 @@ pub struct Search<'a> {
     archiver: &'a Archiver,
     wanted: Wanted,
     give_up: Instant,
+    /// Whether the limits on streams and events apply.
+    is_bounded: bool,
     events_left: usize,
     found: Vec<UncoveredData>,
     /// The streams that had wanted events, or may have had. Links may have copied these.
@@ -59,6 +63,7 @@ impl<'a> Search<'a> {
             archiver,
             wanted,
             give_up,
+            is_bounded: true,
             events_left,
             found: Vec::new(),
             sources: BTreeSet::new(),
@@ -66,29 +71,23 @@ impl<'a> Search<'a> {
         }
     }
 
+    /// Examines any number of streams and events.
+    #[must_use]
+    pub const fn unbounded(mut self) -> Self {
+        self.is_bounded = false;
+        self
+    }
+
     /// Examines the streams of these targets.
     pub async fn run(mut self, targets: Vec<RuleTarget>) -> Vec<UncoveredData> {
-        let mut seen = BTreeSet::new();
-        'targets: for target in targets {
-            let (streams, rest) = match target {
-                RuleTarget::Stream(stream_id) => (vec![stream_id], None),
-                RuleTarget::Prefix(prefix) => self.list(prefix).await,
-            };
-            for stream_id in streams.into_iter().filter(|it| seen.insert(it.clone())) {
-                if self.found.len() >= limits::UNCOVERED_PLACES_MAX
-                    || Instant::now() >= self.give_up
-                {
-                    self.note(DataPlace::FurtherStreams, &stream_id, None);
-                    break 'targets;
-                }
-                self.examine(&stream_id, DataPlace::Events).await;
-            }
-            if let Some(rest) = rest {
-                self.note(DataPlace::FurtherStreams, &rest, None);
+        for (index, target) in targets.iter().enumerate() {
+            if self.examine_target(target, &targets[..index]).await.is_break() {
+                break;
             }
         }
+        let mut seen = BTreeSet::new();
         while let Some(stream_id) = self.copies.pop_first() {
-            if seen.insert(stream_id.clone()) {
+            if !includes(&targets, &stream_id) && seen.insert(stream_id.clone()) {
                 self.examine(&stream_id, DataPlace::Copies).await;
             }
         }
@@ -96,6 +95,43 @@ impl<'a> Search<'a> {
             self.examine_links().await;
         }
         self.found
+    }
+
+    /// Breaks if the search has enough findings, or no more time.
+    async fn examine_target(
+        &mut self,
+        target: &RuleTarget,
+        earlier: &[RuleTarget],
+    ) -> ControlFlow<()> {
+        let mut after = None;
+        loop {
+            let (streams, rest) = match target {
+                RuleTarget::Stream(stream_id) => (vec![stream_id.clone()], None),
+                RuleTarget::Prefix(prefix) => self.list(prefix, after).await,
+            };
+            for stream_id in streams.into_iter().filter(|it| !includes(earlier, it)) {
+                if self.found.len() >= limits::UNCOVERED_PLACES_MAX
+                    || Instant::now() >= self.give_up
+                {
+                    self.note(DataPlace::FurtherStreams, &stream_id, None);
+                    return ControlFlow::Break(());
+                }
+                self.examine(&stream_id, DataPlace::Events).await;
+            }
+            after = self.continue_after(rest);
+            if after.is_none() {
+                return ControlFlow::Continue(());
+            }
+        }
+    }
+
+    /// The name after which the next page begins. A bounded search notes it instead.
+    fn continue_after(&mut self, rest: Option<String>) -> Option<String> {
+        if self.is_bounded {
+            self.note(DataPlace::FurtherStreams, &rest?, None);
+            return None;
+        }
+        rest
     }
 
     async fn examine(&mut self, stream_id: &str, place_of_events: DataPlace) {
@@ -161,14 +197,18 @@ impl<'a> Search<'a> {
     }
 
     async fn examine_links(&mut self) {
-        let (streams, rest) = self.list(LINK_STREAM_PREFIX.to_owned()).await;
-        let sources = std::mem::take(&mut self.sources);
-        for stream_id in streams {
-            let copies = self.has_events(&stream_id, Some(&sources)).await;
-            self.note(DataPlace::Copies, &stream_id, copies);
-        }
-        if let Some(rest) = rest {
-            self.note(DataPlace::FurtherStreams, &rest, None);
+        let sources = Arc::new(std::mem::take(&mut self.sources));
+        let mut after = None;
+        loop {
+            let (streams, rest) = self.list(LINK_STREAM_PREFIX, after).await;
+            for stream_id in streams {
+                let copies = self.has_events(&stream_id, Some(&sources)).await;
+                self.note(DataPlace::Copies, &stream_id, copies);
+            }
+            after = self.continue_after(rest);
+            if after.is_none() {
+                return;
+            }
         }
     }
 
@@ -176,7 +216,7 @@ impl<'a> Search<'a> {
     async fn has_events(
         &mut self,
         stream_id: &str,
-        sources: Option<&BTreeSet<String>>,
+        sources: Option<&Arc<BTreeSet<String>>>,
     ) -> Option<bool> {
         let mut next = Some(0);
         while let Some(from) = next {
@@ -197,7 +237,7 @@ impl<'a> Search<'a> {
                 return Some(true);
             }
             self.events_left = self.events_left.saturating_sub(events);
-            if self.events_left == 0 && rest.is_some() {
+            if self.is_bounded && self.events_left == 0 && rest.is_some() {
                 return None;
             }
             next = rest;
@@ -205,19 +245,24 @@ impl<'a> Search<'a> {
         Some(false)
     }
 
-    /// The first streams with a prefix, and the name from which on there may be more.
-    async fn list(&self, prefix: String) -> (Vec<String>, Option<String>) {
-        let start = prefix.clone();
+    /// A page of the streams with a prefix, and the name after which there are more. Notes a page that cannot be read.
+    async fn list(&mut self, prefix: &str, after: Option<String>) -> (Vec<String>, Option<String>) {
+        let unlisted = after.clone().unwrap_or_else(|| prefix.to_owned());
+        let start = prefix.to_owned();
         let listed = self.read(move |reader| {
             reader.list_streams(&Listing {
                 prefix: &start,
+                after: after.as_deref(),
                 include_system: start == LINK_STREAM_PREFIX,
                 include_deleted: true,
                 streams_max: limits::EXAMINED_STREAMS_MAX,
                 ..Listing::default()
             })
         });
-        let Some(page) = listed.await else { return (Vec::new(), Some(prefix)) };
+        let Some(page) = listed.await else {
+            self.note(DataPlace::FurtherStreams, &unlisted, None);
+            return (Vec::new(), None);
+        };
         (page.streams.into_iter().map(|stream| stream.stream_id).collect(), page.next_after)
     }
 
@@ -242,6 +287,13 @@ impl<'a> Search<'a> {
             self.found.push(data);
         }
     }
+}
+
+fn includes(targets: &[RuleTarget], stream_id: &str) -> bool {
+    targets.iter().any(|target| match target {
+        RuleTarget::Stream(name) => name == stream_id,
+        RuleTarget::Prefix(prefix) => stream_id.starts_with(prefix),
+    })
 }
 
 fn first_wanted<'a>(

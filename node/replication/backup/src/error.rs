@@ -28,6 +28,17 @@ pub enum BackupError {
     /// The backup does not exist, or no backup matches the requested point.
     #[error("{0}")]
     NotFound(String),
+    /// The selected point may lack requested events or revocations.
+    #[error(
+        "id:{id} is not restored: {}; select another point, or set accept_incomplete",
+        notices.join("; ")
+    )]
+    Incomplete {
+        /// The point.
+        id: String,
+        /// How it differs from the requested state.
+        notices: Vec<String>,
+    },
     /// The repository has backups of several stores, and the request does not name one.
     #[error("the repository has backups of several stores ({}): name the cluster id of one of them", .0.join(", "))]
     Ambiguous(Vec<String>),
@@ -185,6 +196,7 @@ impl BackupError {
             Self::Url(_)
             | Self::Tidied { .. }
             | Self::NotFound(_)
+            | Self::Incomplete { .. }
             | Self::Ambiguous(_)
             | Self::SameStore(_)
             | Self::Damaged { .. }

@@ -35,6 +35,8 @@ pub struct SavedRevocations {
     pub lists: Vec<(Bytes, u64)>,
     /// Says that later revocations may be missing.
     pub notice: Option<String>,
+    /// The folder has lost its newest list, or that is damaged.
+    pub is_damaged: bool,
 }
 
 /// The newest list of each lineage that can be read.
@@ -83,7 +85,7 @@ impl Folder {
     }
 
     /// Also reads those of the stores that have replaced this one. A missing or unreadable list gives a notice instead of
-    /// an error: it must not prevent a restore.
+    /// an error, so that the caller can accept it.
     pub async fn read_revocations(
         &self,
         point: &Manifest,
@@ -123,7 +125,7 @@ impl Folder {
                 time(it)
             )
         });
-        Ok(SavedRevocations { lists, notice })
+        Ok(SavedRevocations { lists, notice, is_damaged: !is_whole && has_list(point) })
     }
 
     /// The [lists](SavedRevocations::lists) of this folder alone, for a promotion.

@@ -10,7 +10,7 @@ use crate::job::Job;
 use crate::manifest::{Manifest, is_increment, state_of};
 use crate::plan::chain::Chain;
 use crate::repository::Folder;
-use crate::timeline::Timeline;
+use crate::timeline::{Found, Timeline};
 
 /// Selects a backup or an increment. States between two of them cannot be restored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -33,6 +33,8 @@ pub struct Selection {
     pub manifest: Manifest,
     /// How the point differs from the requested state, for users.
     pub notices: Vec<String>,
+    /// A notice says that the point may lack requested events, or revocations that the location has lost.
+    pub is_incomplete: bool,
     pub(crate) backup_id: String,
     pub(crate) backup: Manifest,
     /// They lead from the backup to the point.
@@ -61,15 +63,17 @@ pub async fn choose(folder: &Folder, point: &Point) -> Result<Selection, BackupE
         if ids.is_empty() {
             return Err(no_backups(folder).await);
         }
-        let (id, notices) = Timeline::read(folder, &ids).await?.find(time_us).await?;
-        return Ok(Selection { notices, ..choose_by_ids(folder, &Point::Id(id)).await? });
+        let Found { id, notices, is_incomplete } =
+            Timeline::read(folder, &ids).await?.find(time_us).await?;
+        let selection = choose_by_ids(folder, &Point::Id(id)).await?;
+        return Ok(Selection { notices, is_incomplete, ..selection });
     }
     let mut selection = choose_by_ids(folder, point).await?;
     let reached = selection.manifest.position;
     if let Point::Position(wanted) = *point
         && reached < wanted
     {
-        selection.notices.push(format!(
+        selection.add_lack(format!(
             "no point ends at position {wanted}: this one lacks any events from position {reached} on"
         ));
     }
@@ -156,11 +160,26 @@ impl Selection {
             id,
             manifest: backup.clone(),
             notices,
+            is_incomplete: false,
             backup,
             increments,
             joints,
             passed_backup: None,
         }
+    }
+
+    /// Records something requested that the point may lack.
+    pub fn add_lack(&mut self, notice: String) {
+        self.notices.push(notice);
+        self.is_incomplete = true;
+    }
+
+    /// Refuses a point that may lack something requested, unless the caller accepts that.
+    pub fn check_complete(&self, accept_incomplete: bool) -> Result<(), BackupError> {
+        if !self.is_incomplete || accept_incomplete {
+            return Ok(());
+        }
+        Err(BackupError::Incomplete { id: self.id.clone(), notices: self.notices.clone() })
     }
 
     /// The size of the backup and the increments, in bytes.
@@ -236,6 +255,7 @@ impl Selection {
                 id,
                 manifest: reached,
                 notices: self.notices.clone(),
+                is_incomplete: self.is_incomplete,
                 backup_id,
                 backup,
                 increments,

@@ -23,6 +23,22 @@ pub(crate) struct Timeline<'a> {
     damaged: Vec<(String, BackupError)>,
 }
 
+/// The point for a time. The fields are as in [`crate::Selection`].
+#[derive(Debug)]
+pub(crate) struct Found {
+    pub id: String,
+    pub notices: Vec<String>,
+    pub is_incomplete: bool,
+}
+
+/// What a point may lack of the state at a time, for users.
+#[derive(Debug)]
+enum Lack {
+    Events(String),
+    /// Changes without events, such as the progress of subscriptions.
+    Changes(String),
+}
+
 #[derive(Debug)]
 enum Object {
     Backup { id: String },
@@ -68,8 +84,7 @@ impl<'a> Timeline<'a> {
         Ok(Self { folder, candidates, objects, damaged })
     }
 
-    /// Returns the id of the point, and the notices about it.
-    pub async fn find(mut self, time_us: u64) -> Result<(String, Vec<String>), BackupError> {
+    pub async fn find(mut self, time_us: u64) -> Result<Found, BackupError> {
         let choice = self.plan(time_us).await?;
         if choice.is_none_or(|it| it.gap.is_some() || it.date.changed_us > time_us) {
             self.refuse_damage_before(choice.map_or(0, |it| it.index + 1))?;
@@ -84,7 +99,9 @@ impl<'a> Timeline<'a> {
             );
             return Err(BackupError::NotFound(what));
         };
-        let mut notices = Vec::from_iter(self.describe_gap(choice, time_us).await?);
+        let lack = self.describe_gap(choice, time_us).await?;
+        let is_incomplete = matches!(lack, Some(Lack::Events(_))) || choice.may_predate_lineage;
+        let mut notices = Vec::from_iter(lack.map(|(Lack::Events(it) | Lack::Changes(it))| it));
         if choice.date.changed_us > time_us {
             let earlier = choice.index.checked_sub(1).map(|index| self.describe(index));
             let earlier = earlier.map_or_default(|it| format!("; the one before it is {it}"));
@@ -97,7 +114,7 @@ impl<'a> Timeline<'a> {
         if choice.may_predate_lineage {
             notices.push("the point may lack events that a restore or recovery gave up: it is the first one left after that".to_owned());
         }
-        Ok((self.objects[choice.index].id().to_owned(), notices))
+        Ok(Found { id: self.objects[choice.index].id().to_owned(), notices, is_incomplete })
     }
 
     async fn plan(&mut self, time_us: u64) -> Result<Option<Choice>, BackupError> {
@@ -136,18 +153,20 @@ impl<'a> Timeline<'a> {
         &self,
         choice: Choice,
         time_us: u64,
-    ) -> Result<Option<String>, BackupError> {
+    ) -> Result<Option<Lack>, BackupError> {
         let chosen = choice.index;
-        let (what, next) = match choice.gap {
+        let (lack, what, next): (fn(String) -> Lack, _, _) = match choice.gap {
             None => return Ok(None),
-            Some(Gap::End) => return self.describe_end(choice, time_us).await,
+            Some(Gap::End) => {
+                return Ok(self.describe_end(choice, time_us).await?.map(Lack::Events));
+            }
             Some(Gap::Lineage { next }) => {
-                ("may lack events, or have events that a recovery gave up,", next)
+                (Lack::Events, "may lack events, or have events that a recovery gave up,", next)
             }
             Some(Gap::Events { next })
                 if may_be_until(self.first_event_us(chosen, next).await, time_us)? =>
             {
-                ("may lack events", next)
+                (Lack::Events, "may lack events", next)
             }
             Some(Gap::Events { next } | Gap::Changes { next }) => {
                 if choice.date.changed_us > time_us
@@ -155,18 +174,18 @@ impl<'a> Timeline<'a> {
                 {
                     return Ok(None);
                 }
-                ("has all events, but may lack other changes", next)
+                (Lack::Changes, "has all events, but may lack other changes", next)
             }
         };
         let is_broken = self.candidates[next].lineage == self.candidates[chosen].lineage
             && self.candidates[next].first_seal > Some(self.candidates[next - 1].seal);
         let loss = if is_broken { "; an increment before that one is missing" } else { "" };
-        Ok(Some(format!(
+        Ok(Some(lack(format!(
             "the point {what} from before {}: it is {}, and the next one is {}{loss}",
             time(time_us),
             self.describe(chosen),
             self.describe(next)
-        )))
+        ))))
     }
 
     async fn describe_end(

@@ -95,6 +95,7 @@ fn invalid_policy_names_its_mistake() {
         ("[stream/append]", "[stream/write]", "is not an action"),
         ("[\"stream/orders-*\"]", "[]", "`grants[0].on`"),
         ("  on:", "  onto:", "onto"),
+        (r#"on: ["stream/orders-*"]"#, "on:", "expected sequence"),
         ("z6Mk", "z6", "`grants[1].to.did`"),
         ("group: staff", "group: staff, subject: a", "`grants[2].to.oidc`"),
     ] {

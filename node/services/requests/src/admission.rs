@@ -185,7 +185,8 @@ pub fn stopping_status() -> Status {
     Reason::NotReady.plain("the node is stopping; use another node")
 }
 
-fn replaced_status(node: &Node) -> Status {
+/// The refusal of a store that a promotion has closed.
+pub fn replaced_status(node: &Node) -> Status {
     let Some(successor) = node.successor() else { return wire::refusal_status(&Refusal::Replaced) };
     let message =
         format!("a standby has replaced this store, which is closed; use the store {successor}");

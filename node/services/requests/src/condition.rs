@@ -38,10 +38,12 @@ pub fn is_cheap(member: &Member, command: &[u8]) -> bool {
 /// append with the same query, therefore continues at the end of the range.
 #[derive(Debug, Clone)]
 pub struct Conditions {
-    ranges: Arc<Mutex<VecDeque<(Arc<AppendCondition>, CheckedRange)>>>,
+    ranges: Arc<Mutex<VecDeque<KeptRange>>>,
     /// How many index entries and records the check of one condition may read.
     work_max: usize,
 }
+
+type KeptRange = (Arc<AppendCondition>, CheckedRange);
 
 /// No event from `from` to `upto` (exclusive) matches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

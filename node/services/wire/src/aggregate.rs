@@ -9,6 +9,8 @@ use tonic::Status;
 use super::refusal::{empty_field, invalid_field, shortened};
 use super::snapshot::snapshot_schema_version;
 
+const AGGREGATE_REMEDY: &str = "set `accept_incomplete` to aggregate only the remaining events";
+
 /// Names an event in an answer.
 pub fn event_reference(recorded: &RecordedEvent) -> v1::EventReference {
     let event = recorded.event();
@@ -153,25 +155,32 @@ pub fn events_removed(attempts: usize) -> Status {
 
 /// The refusal of an aggregation that lacks removed events. `None`: the store cannot tell whether it does.
 pub fn aggregate_incomplete(removed: Option<v1::RemovedEvents>) -> Status {
-    const REMEDY: &str = "set `accept_incomplete` to aggregate only the remaining events";
     match removed {
         None => Reason::EventsMissing.plain(format!(
-            "the store cannot tell whether a removed event is selected; begin after the removed events, or {REMEDY}"
+            "the store cannot tell whether a removed event is selected; begin after the removed events, or {AGGREGATE_REMEDY}"
         )),
         Some(v1::RemovedEvents { position: Some(position), .. }) => Reason::EventsMissing.status(
             format!(
-                "selected events are removed, such as the one at position {position}; begin after them, or {REMEDY}"
+                "selected events are removed, such as the one at position {position}; begin after them, or {AGGREGATE_REMEDY}"
             ),
             [("position", position.to_string())],
         ),
         Some(v1::RemovedEvents { first_version, .. }) => Reason::EventsMissing.status(
             format!(
                 "the events of the stream below version {first_version} are removed; set `from_snapshot` to begin \
-                 a fold with a snapshot of them, or {REMEDY}"
+                 a fold with a snapshot of them, or {AGGREGATE_REMEDY}"
             ),
             [("first_version", first_version.to_string())],
         ),
     }
+}
+
+/// The refusal of an aggregation that selects events with erased data.
+pub fn aggregate_of_erased(events: u64) -> Status {
+    Reason::EventsMissing.status(
+        format!("the data of {events} of the selected events is erased; {AGGREGATE_REMEDY}"),
+        [("erased_events", events.to_string())],
+    )
 }
 
 /// The refusal of an aggregation without a selection of events.

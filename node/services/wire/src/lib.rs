@@ -25,9 +25,9 @@ mod tests;
 mod upcast;
 
 pub use aggregate::{
-    aggregate_incomplete, check_fold_from_snapshot, empty_sum_field, event_reference,
-    events_removed, invalid_initial_state, no_source, not_aggregatable, outdated_snapshot,
-    removed_without_snapshot, snapshot_not_aggregatable,
+    aggregate_incomplete, aggregate_of_erased, check_fold_from_snapshot, empty_sum_field,
+    event_reference, events_removed, invalid_initial_state, no_source, not_aggregatable,
+    outdated_snapshot, removed_without_snapshot, snapshot_not_aggregatable,
 };
 pub use answer::{append_response, event, list_response, notice, outcome_mismatch, stream_info};
 pub use append::{Dialect, append_command, attempt, batch_trace, condition_in_doubt, no_append};
@@ -64,7 +64,10 @@ pub use refusal::{
     subscriptions_changed,
 };
 pub use retention::{checked_retention, retention_status};
-pub use scavenge::{scavenge_during_salvage, scavenge_job, scavenge_page_token, scavenge_response};
+pub use scavenge::{
+    require_whole_scavenge, scavenge_during_salvage, scavenge_job, scavenge_page_token,
+    scavenge_response,
+};
 pub use selector::{key_refused, selector_refused};
 pub use snapshot::{
     check_revisions_of, delete_snapshots_command, no_snapshot, snapshot, snapshot_at,

@@ -27,37 +27,7 @@ pub(super) struct Limit {
 pub fn refusal_status(refusal: &Refusal) -> Status {
     match refusal {
         Refusal::WrongExpectedVersion { stream_id, expected, actual } => {
-            let stream = shortened(stream_id);
-            let message = match (expected, actual) {
-                (Expectation::NoStream, _) => format!(
-                    "stream {stream:?} was expected to be new but is at version {actual}; \
-                     read the stream and decide again"
-                ),
-                (Expectation::StreamExists, -1) => {
-                    format!("stream {stream:?} was expected to exist but has never had an event")
-                }
-                (Expectation::StreamExists, _) => {
-                    format!("stream {stream:?} was expected to exist but is deleted")
-                }
-                (_, -1) => format!(
-                    "stream {stream:?} was expected at version {expected} but has never had an event"
-                ),
-                _ => format!(
-                    "stream {stream:?} was expected at version {expected} but is at version {actual}; \
-                     read the new events and decide again"
-                ),
-            };
-            let expected = match expected {
-                Expectation::Any => "-2".to_owned(),
-                Expectation::NoStream => "-1".to_owned(),
-                Expectation::StreamExists | Expectation::Exact(_) => expected.to_string(),
-            };
-            let values = [
-                ("stream", stream_id.clone()),
-                ("expected", expected),
-                ("actual", actual.to_string()),
-            ];
-            Reason::WrongExpectedVersion.status(message, values)
+            wrong_expected_version(stream_id, *expected, *actual)
         }
         Refusal::StreamNotFound { stream_id } => stream_not_found(stream_id),
         Refusal::StreamDeleted { stream_id } => stream_deleted(stream_id),
@@ -119,7 +89,7 @@ pub fn refusal_status(refusal: &Refusal) -> Status {
         Refusal::Link(refusal) => super::link_refusal(refusal),
         Refusal::Schema(refusal) => super::schema::schema_refusal(refusal),
         Refusal::Outdated => Reason::TooManyRequests
-            .plain("schemas or keys changed during the request; it was not executed, retry"),
+            .plain("schemas, keys or removals changed during the request; it was not executed, retry"),
         Refusal::Replaced => Reason::StoreReplaced
             .plain("a standby has replaced this store, which is closed; use the address of the standby"),
         Refusal::Key(refusal) => super::key_refusal(refusal),
@@ -129,6 +99,37 @@ pub fn refusal_status(refusal: &Refusal) -> Status {
             [("field", "volume_id".to_owned()), ("value", format!("{bytes} bytes"))],
         ),
     }
+}
+
+fn wrong_expected_version(stream_id: &str, expected: Expectation, actual: i64) -> Status {
+    let stream = shortened(stream_id);
+    let message = match (expected, actual) {
+        (Expectation::NoStream, _) => format!(
+            "stream {stream:?} was expected to be new but is at version {actual}; \
+                     read the stream and decide again"
+        ),
+        (Expectation::StreamExists, -1) => {
+            format!("stream {stream:?} was expected to exist but has never had an event")
+        }
+        (Expectation::StreamExists, _) => {
+            format!("stream {stream:?} was expected to exist but is deleted")
+        }
+        (_, -1) => format!(
+            "stream {stream:?} was expected at version {expected} but has never had an event"
+        ),
+        _ => format!(
+            "stream {stream:?} was expected at version {expected} but is at version {actual}; \
+                     read the new events and decide again"
+        ),
+    };
+    let expected = match expected {
+        Expectation::Any => "-2".to_owned(),
+        Expectation::NoStream => "-1".to_owned(),
+        Expectation::StreamExists | Expectation::Exact(_) => expected.to_string(),
+    };
+    let values =
+        [("stream", stream_id.to_owned()), ("expected", expected), ("actual", actual.to_string())];
+    Reason::WrongExpectedVersion.status(message, values)
 }
 
 /// Returns the summary of an existing stream. Refuses the request if the stream is unknown, deleted or tombstoned.

@@ -1,7 +1,7 @@
 //! Checks requests about scavenges, and converts their answers.
 
-use reckon_api::v1;
 use reckon_api::v1::scavenge_request::Streams;
+use reckon_api::{Reason, v1};
 use reckon_engine::filter::StreamNameFilter;
 use reckon_retention::scavenge::cut::{Kept, Removal};
 use reckon_retention::scavenge::job::{Holding, Job, Rule};
@@ -15,14 +15,17 @@ use super::{check_stream_id, page_token};
 
 /// Ends the name in the token of a page that continues a stream. Names have no control characters.
 const NAME_END: char = '\t';
+/// Begins the tokens after a page in which selected events were kept.
+const KEPT_MARK: &str = "\tkept\t";
 
 /// Returns the name after which a scavenge continues. `None`: it begins with the first stream.
 pub fn scavenge_page_token(request: &v1::ScavengeRequest) -> Result<Option<String>, Status> {
-    match request.page_token.split_once(NAME_END) {
+    let token = request.page_token.strip_prefix(KEPT_MARK).unwrap_or(&request.page_token);
+    match token.split_once(NAME_END) {
         Some((name, _position)) if request.archive => {
             Ok(Some(page_token(name)?.unwrap_or_default()))
         }
-        _ => page_token(&request.page_token),
+        _ => page_token(token),
     }
 }
 
@@ -80,6 +83,40 @@ pub fn scavenge_response(page: Page, position: u64) -> v1::ScavengeResponse {
     }
 }
 
+/// Fails the last page if this or an earlier one has kept selected events. `token` is that of the request.
+pub fn require_whole_scavenge(
+    token: &str,
+    mut page: v1::ScavengeResponse,
+) -> Result<v1::ScavengeResponse, Status> {
+    let kept = page.streams.iter().find_map(|it| Some((&it.stream_id, it.kept.as_ref()?)));
+    if kept.is_none() && !token.starts_with(KEPT_MARK) {
+        return Ok(page);
+    }
+    if !page.next_page_token.is_empty() {
+        page.next_page_token.insert_str(0, KEPT_MARK);
+        return Ok(page);
+    }
+    let Some((stream_id, kept)) = kept else {
+        let message = "selected events remain in streams of earlier pages; remove the cause that `kept` names there, \
+                       or set accept_kept";
+        return Err(Reason::EventsKept.plain(message));
+    };
+    let why = match kept.reason() {
+        v1::KeptReason::NoSnapshot => "no usable snapshot includes them; save one".to_owned(),
+        v1::KeptReason::Subscription => {
+            format!("{} has still to deliver them; wait for it", kept.subscription)
+        }
+        v1::KeptReason::Changed | v1::KeptReason::Unspecified => {
+            "the stream was changed at the same time; repeat the request".to_owned()
+        }
+    };
+    let version = kept.first_version.to_string();
+    let message = format!(
+        "selected events of {stream_id:?} remain from version {version}: {why}, or set accept_kept"
+    );
+    Err(Reason::EventsKept.status(message, [("stream", stream_id), ("version", &version)]))
+}
+
 fn scavenged_stream(stream: Scavenged) -> v1::ScavengedStream {
     let Scavenged { stream_id, versions, cut, archive, .. } = stream;
     let archive_key = archive.map_or_else(String::new, |archive| archive.key());
@@ -97,4 +134,29 @@ fn scavenged_stream(stream: Scavenged) -> v1::ScavengedStream {
     let (first_version, last_version) =
         if events > 0 { (versions.first, cut.before - 1) } else { (0, 0) };
     v1::ScavengedStream { stream_id, events, first_version, last_version, kept, archive_key }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn page(keeps: bool, next_page_token: &str) -> v1::ScavengeResponse {
+        let kept = keeps.then(v1::KeptEvents::default);
+        v1::ScavengeResponse {
+            streams: vec![v1::ScavengedStream { kept, ..Default::default() }],
+            next_page_token: next_page_token.to_owned(),
+            matches_nothing: false,
+        }
+    }
+
+    #[test]
+    fn kept_events_fail_only_the_last_page() {
+        let token = require_whole_scavenge("", page(true, "a")).unwrap().next_page_token;
+        let token = require_whole_scavenge(&token, page(false, "b")).unwrap().next_page_token;
+        let request = v1::ScavengeRequest { page_token: token.clone(), ..Default::default() };
+        assert_eq!(scavenge_page_token(&request).unwrap().as_deref(), Some("b"));
+        let refusal = require_whole_scavenge(&token, page(false, "")).unwrap_err();
+        assert_eq!(Reason::of(&refusal), Some(Reason::EventsKept));
+        assert!(require_whole_scavenge("b", page(false, "")).is_ok());
+    }
 }

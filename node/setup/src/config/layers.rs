@@ -130,6 +130,11 @@ impl Layers {
     }
 }
 
+/// The settings whose default must not come from an unset variable in a template: the store would have no continuous
+/// backup, other data or no security, or could not return to its previous version.
+const NEVER_NULL: [&str; 4] =
+    ["backup.continuous_url", "node.data_dir", "security.dir", "updates.hold_feature_level"];
+
 struct Merge {
     defaults: Value,
     tree: Value,
@@ -155,6 +160,12 @@ impl Merge {
             let value = word.and_then(reckon_api::text::switch).map_or(value, Value::Bool);
             if !value.is_null() {
                 self.set_value(path, value, origin);
+            } else if NEVER_NULL.contains(&path) {
+                self.add_problem(
+                    path,
+                    origin,
+                    "has no value; set one, or remove the key".to_owned(),
+                );
             }
             return;
         };

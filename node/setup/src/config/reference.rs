@@ -58,6 +58,7 @@ const PREAMBLE: &str = "# Configuration of the store node\n\n\
     3. environment variables\n\
     4. flags: `--set raft.heartbeat_ms=100`, or the short flags that `reckon-node run --help` lists\n\n\
     Unknown keys and variables are errors. A section that is absent, null or empty keeps its defaults.\n\
+    A null is an error for `backup.continuous_url`, `node.data_dir`, `security.dir` and `updates.hold_feature_level`.\n\
     `--dump-config` prints the merged settings before any cap by the memory limit, `--print-config-schema` their JSON Schema.\n\n\
     The memory limit of a node is the limit of its container, or else the memory of the machine.\n";
 

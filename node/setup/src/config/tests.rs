@@ -96,6 +96,18 @@ fn absent_null_and_empty_sections_keep_defaults() {
 }
 
 #[test]
+fn null_is_refused_where_the_default_harms() {
+    for (text, path) in [
+        ("backup:\n  continuous_url:\n", "backup.continuous_url"),
+        ("node: {data_dir: null}", "node.data_dir"),
+        ("security: {dir: }", "security.dir"),
+        ("updates: {hold_feature_level: ~}", "updates.hold_feature_level"),
+    ] {
+        assert_refused(file(text), &[path, "has no value"]);
+    }
+}
+
+#[test]
 fn unknown_key_is_refused_with_nearest_key() {
     assert_refused(
         file("raft: {hartbeat_ms: 100}"),

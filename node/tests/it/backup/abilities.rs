@@ -139,7 +139,8 @@ async fn ignored_deletions_fail_backups_and_erasures() {
     }
     eventually("the erasure names the page that stays", || async {
         let target = Some(v1::erase_request::Target::Key("user-1".to_owned()));
-        let erased = node.streams().erase(v1::EraseRequest { target }).await;
+        let erased =
+            node.streams().erase(v1::EraseRequest { target, accept_uncovered: false }).await;
         names_cause(erased.expect_err("the erasure is incomplete")).then_some(())
     })
     .await;

@@ -47,6 +47,7 @@ async fn prune(
         keep_within_ms: 0,
         window_ms: 1,
         dry_run,
+        accept_replaced: false,
     };
     Ok(node.backups().prune(request).await?.into_inner())
 }

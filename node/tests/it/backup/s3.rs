@@ -86,7 +86,7 @@ async fn interrupted_backup_leaves_no_manifest() {
 
     // The client cancels the request.
     server.delay(http::Method::PUT);
-    let request = v1::CreateBackupRequest { url: url.clone(), verification: 0 };
+    let request = v1::CreateBackupRequest { url: url.clone(), ..Default::default() };
     let messages =
         store.nodes[0].backups().create(request).await.expect("the request starts").into_inner();
     server.wait_for_delayed_request().await;
@@ -100,7 +100,7 @@ async fn interrupted_backup_leaves_no_manifest() {
     // The node is killed.
     append(&store.nodes[0], "s").await;
     server.delay(http::Method::PUT);
-    let request = v1::CreateBackupRequest { url: url.clone(), verification: 0 };
+    let request = v1::CreateBackupRequest { url: url.clone(), ..Default::default() };
     let messages =
         store.nodes[0].backups().create(request).await.expect("the request starts").into_inner();
     server.wait_for_delayed_request().await;

@@ -92,6 +92,32 @@ async fn follower_of_closed_store_logs_the_successor() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn closed_store_passes_backups_to_its_successor() {
+    let folder = BackupFolder::new();
+    let url = folder.url();
+    let [source, standby] = start_pair(&url, None).await;
+    let old = &source.nodes[0];
+    let old_id = old.status().await.expect("a status").cluster_id;
+    switch_to(&standby).await;
+    expect_successor(old).await;
+    assert!(reckon_fails(old, &["check"]).contains("a standby has replaced it"));
+    for command in [&["create"][..], &["list"], &["verify"], &["prune", "--keep-last", "1"]] {
+        let command = [&["backup"], command, &["--to", &url, "--timeout", "1s"]].concat();
+        assert!(reckon_fails(old, &command).contains("use the store successor"), "{command:?}");
+    }
+
+    let create = ["backup", "create", "--to", &url, "--output", "json"];
+    let made = reckon(old, &[&create[..], &["--endpoint", &standby.nodes[0].endpoint()]].concat());
+    assert!(made.contains(r#""cluster_id":"successor""#), "{made}");
+    assert!(reckon(old, &[&create[..], &["--accept-replaced"]].concat()).contains(&old_id));
+    reckon(old, &["backup", "verify", "--to", &url, "--cluster-id", &old_id]);
+
+    let plan = ["restore", "--from", &url, "--from-cluster-id", &old_id, "--dry-run"];
+    assert!(reckon_fails(old, &plan).contains("later events are only in its backups"));
+    reckon(old, &[&plan[..], &["--accept-incomplete"]].concat());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn tidying_spares_lost_events_until_told() {
     let Some(server) = S3Server::start().await else { return };
     let url = S3Server::url();

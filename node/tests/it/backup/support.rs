@@ -116,7 +116,11 @@ pub async fn read_everything(node: &NodeProcess) -> Result<Vec<v1::Event>, Statu
 }
 
 pub async fn back_up(node: &NodeProcess, url: &str) -> Result<v1::CreatedBackup, Status> {
-    let request = v1::CreateBackupRequest { url: url.to_owned(), verification: 0 };
+    let request = v1::CreateBackupRequest {
+        url: url.to_owned(),
+        accept_replaced: true,
+        ..Default::default()
+    };
     let mut messages = node.backups().create(request).await?.into_inner();
     while let Some(message) = messages.message().await? {
         if let Some(create_backup_response::Message::Created(created)) = message.message {
@@ -142,10 +146,12 @@ pub async fn verify(node: &NodeProcess, url: &str, id: &str) -> Result<v1::Backu
 }
 
 pub async fn list(node: &NodeProcess, url: &str) -> Result<v1::ListBackupsResponse, Status> {
-    let request = v1::ListBackupsRequest { url: url.to_owned(), cluster_id: String::new() };
+    let request =
+        v1::ListBackupsRequest { url: url.to_owned(), accept_replaced: true, ..Default::default() };
     Ok(node.backups().list(request).await?.into_inner())
 }
 
+/// Accepts that a selected point lacks events, but not that the newest one does.
 pub async fn restore(
     node: &NodeProcess,
     url: &str,
@@ -154,6 +160,7 @@ pub async fn restore(
 ) -> Result<v1::RestoredStore, Status> {
     let request = v1::RestoreRequest {
         url: url.to_owned(),
+        accept_incomplete: point.is_some(),
         point,
         cluster_id: cluster_id.to_owned(),
         volume_id: node.status().await?.volume_id,

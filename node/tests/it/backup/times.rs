@@ -1,4 +1,4 @@
-//! A restore to a time gives the state of that time, or says what it lacks.
+//! A restore to a time gives the state of that time, or is refused unless the caller accepts what it lacks.
 
 use std::fs;
 
@@ -6,7 +6,9 @@ use http::StatusCode;
 use reckon_api::v1::restore_request::Point;
 use reckon_api::{Reason, v1};
 use reckon_node::environment::Environment;
-use reckon_testkit::{NodeProcess, RequestFault, S3Server, Store, eventually, reckon};
+use reckon_testkit::{
+    NodeProcess, RequestFault, S3Server, Store, eventually, reckon, reckon_fails,
+};
 use tonic::Status;
 
 use super::support::{BackupFolder, append, back_up, restore};
@@ -24,7 +26,12 @@ async fn plan(node: &NodeProcess, url: &str, time_us: u64) -> Result<(u64, Vec<S
         point: Some(Point::TimeUs(time_us)),
         ..Default::default()
     });
-    let plan = node.backups().plan_restore(v1::PlanRestoreRequest { restore }).await?.into_inner();
+    let ask = async |restore| node.backups().plan_restore(v1::PlanRestoreRequest { restore }).await;
+    let by_default = ask(restore.clone()).await.err().and_then(|it| Reason::of(&it));
+    let accepting = restore.map(|it| v1::RestoreRequest { accept_incomplete: true, ..it });
+    let plan = ask(accepting).await?.into_inner();
+    let lacks_events = plan.notices.iter().any(|it| !it.contains("other changes"));
+    assert_eq!(by_default, lacks_events.then_some(Reason::BackupIncomplete), "{plan:?}");
     Ok((plan.point.expect("a point").position, plan.notices))
 }
 
@@ -102,6 +109,9 @@ async fn time_in_an_outage_names_both_points() {
     let (position, notices) = plan(empty, &url, time_us).await.expect("a plan");
     let names = |position| notices[0].contains(&format!("below position {position},"));
     assert!(position == before && names(before) && names(after), "{notices:?}");
+    let point = format!("position:{}", before + 1);
+    let command = ["restore", "--from", &url, "--cluster-id", "new", "--point", &point];
+    assert!(reckon_fails(empty, &command).contains("BACKUP_INCOMPLETE"));
     let restored = restore(empty, &url, "new", Some(Point::TimeUs(time_us))).await;
     let restored = restored.expect("a restore");
     assert_eq!((restored.position, &restored.notices), (position, &notices));

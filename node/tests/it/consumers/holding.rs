@@ -1,6 +1,6 @@
 //! The order of a key behind its parked event, and during an outage of a service.
 
-use reckon_api::client::ConsumerOptions;
+use reckon_api::client::{ConsumerOptions, Options};
 use reckon_api::{Client, Reason, v1};
 use reckon_testkit::{eventually, one_node};
 
@@ -82,7 +82,12 @@ async fn reset_delivers_parked_events_at_their_places() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn long_key_keeps_its_order_after_crash() {
     const EVENTS: u64 = 12_000;
-    let (mut store, client) = one_node(&[]).await;
+    let (mut store, _client) = one_node(&[]).await;
+    // A build for tests needs seconds to park so many events.
+    let endpoint = store.nodes[0].endpoint();
+    let options =
+        Options { keepalive_interval: reckon_testkit::DEADLINE, ..Options::new([endpoint]) };
+    let client = Client::new(options).unwrap();
     for _ in 0..EVENTS / 100 {
         append_events(&client, "a", 100).await;
     }

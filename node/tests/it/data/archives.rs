@@ -26,6 +26,7 @@ fn below(version: u64) -> v1::ScavengeRequest {
         before_version: Some(version),
         require_snapshot: Some(false),
         archive: true,
+        accept_kept: true,
         ..Default::default()
     }
 }
@@ -247,7 +248,6 @@ async fn restore_renames_events_whose_id_is_taken() {
 
     reckon(node, &["stream", "delete", "old"]);
     append(&client, "a", with_id("3")).await;
-    assert_eq!(reason(restore(&client, "old").await), Some(Reason::EventsMissing));
     client.erase_stream("a").await.unwrap();
     assert_eq!(restore(&client, "other").await.unwrap(), (2, 0));
     assert!(read_stream(&client, "other").await.iter().all(|it| it.erased));
@@ -270,6 +270,32 @@ async fn renamed_copy_is_named_instead_of_unrelated_event() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn restore_with_missing_versions_is_refused() {
+    let folder = TempDir::new().unwrap();
+    let (store, client) = one_node(&[&setting(folder.path())]).await;
+    for _ in 0..3 {
+        client_calls::append(&client, &["a", "reopened"]).await;
+    }
+    check_commands(
+        &store.nodes[0],
+        &[
+            ("scavenge a --before 1 --without-snapshot --archive", ""),
+            ("stream truncate a --before 2", ""),
+            ("scavenge a --before 3 --without-snapshot --archive", ""),
+            ("archive restore a --into old", "error: lack the versions 1 to 1"),
+            ("read old", "error: STREAM_NOT_FOUND"),
+            ("archive restore a --into old --accept-incomplete", "version 1"),
+            ("archive delete a --before 1", ""),
+            ("archive restore a --into old", "error: lack the versions 0 to 1"),
+            ("stream delete reopened", ""),
+            ("append reopened --type T", ""),
+            ("scavenge reopened --before 4 --without-snapshot --archive", ""),
+        ],
+    );
+    reckon(&store.nodes[0], &["archive", "restore", "reopened", "--into", "copy"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn commands_report_gaps_order_and_deletions() {
     let folder = TempDir::new().unwrap();
     let (store, client) = one_node(&[&setting(folder.path())]).await;
@@ -286,7 +312,8 @@ async fn commands_report_gaps_order_and_deletions() {
         &[
             ("archive read a", ""),
             (&newest, ""),
-            (&oldest, "behind later ones"),
+            (&oldest, "error: ARCHIVE_OUT_OF_ORDER"),
+            (&format!("{oldest} --accept-out-of-order"), "behind later ones"),
             ("stream delete a", ""),
             ("archive read a", ""),
             ("append a --type T", ""),
@@ -308,8 +335,10 @@ async fn restore_repeats_no_removed_event() {
     client_calls::append(&client, &["a", "a"]).await;
     archive(&client, 2).await.unwrap();
     assert_eq!(restore(&client, "old").await.unwrap(), (2, 0));
-    reckon(&store.nodes[0], &["stream", "truncate", "old", "--before", "1"]);
-    assert_eq!(reason(restore(&client, "old").await), Some(Reason::EventsMissing));
+    for (before, refusal) in [("1", Reason::ArchiveOutOfOrder), ("2", Reason::EventsMissing)] {
+        reckon(&store.nodes[0], &["stream", "truncate", "old", "--before", before]);
+        assert_eq!(reason(restore(&client, "old").await), Some(refusal));
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

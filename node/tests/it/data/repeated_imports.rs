@@ -30,7 +30,10 @@ async fn wait_for_reclaim(client: &Client, removed: v1::Event) {
         client.checkpoint(true).await.unwrap();
         match client.import(request.clone()).await {
             Ok(answer) => assert_eq!((answer.imported, answer.removed), (0, 1)),
-            Err(error) => return (error.reason() == Some(Reason::EventsMissing)).then_some(()),
+            Err(error) => {
+                assert_eq!(error.reason(), Some(Reason::EventsMissing), "{error}");
+                return Some(());
+            }
         }
         None
     })

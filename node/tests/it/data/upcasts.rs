@@ -218,9 +218,11 @@ async fn erased_events_are_neither_upcast_nor_aggregated() {
     let events: Vec<_> = client.read_all(request).await.unwrap().try_collect().await.unwrap();
     assert_eq!((events[0].erased, events[0].schema_version, events[0].data.len()), (true, 1, 0));
     assert_eq!(events[1].data, r#"{"currency":"EUR","total":5}"#);
-    let sum: Value = serde_json::from_str(&run("aggregate --sum total --output json")).unwrap();
+    check_commands(&store.nodes[0], &[("aggregate --sum total", "error: is erased")]);
+    let summed = run("aggregate --sum total --accept-incomplete --output json");
+    let sum: Value = serde_json::from_str(&summed).unwrap();
     assert_eq!((sum["sum"].as_u64(), sum["events"].as_u64()), (Some(5), Some(1)));
-    assert_eq!(run("aggregate user-1 --from-snapshot").trim(), "{}");
+    assert_eq!(run("aggregate user-1 --from-snapshot --accept-incomplete").trim(), "{}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -95,7 +95,7 @@ async fn filter_finds_events_behind_many_others() {
 
 #[tokio::test]
 async fn subscriptions_continue_after_their_start() {
-    let (_store, caller) = one_node(&[]).await;
+    let (_store, caller) = one_node(&["protocols.kurrentdb_accept_incomplete=true"]).await;
     caller.append("order-1", ANY, events(2)).await;
     caller.append("gone-1", ANY, events(1)).await;
     caller.delete("gone-1").await;

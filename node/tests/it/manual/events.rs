@@ -82,6 +82,7 @@ async fn missing_events_example_prints_both_counts() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn scavenge_commands_succeed() {
     let (_store, mut page) = open_with_store("node/docs/retention.md").await;
+    page.change("--before 3   # fails", "--before 3 && exit 1");
     fs::write(page.folder().join("rules.yaml"), page.blocks("yaml").concat()).expect("a file");
     let printed = page.run_rest().await;
     assert_contains(&printed, &page.blocks("text"));

@@ -48,7 +48,7 @@ async fn backup_commands_restore_the_events() {
 async fn continuous_backup_commands_succeed() {
     let (_store, mut page) = open_with_store("node/docs/continuous-backup.md").await;
     page.change("s3://backups/orders", "\"file://$PWD/backups\"");
-    page.change("2026-03-01T12:00:00Z", "now");
+    page.change("2026-03-01T12:00:00Z", "now --accept-incomplete");
     assert_contains(&page.run_rest().await, &["0 removed, 1 kept", "would be restored"]);
 }
 

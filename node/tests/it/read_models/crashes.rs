@@ -106,7 +106,10 @@ pub async fn change_streams(
             ),
             7 => drop(
                 client
-                    .erase(v1::EraseRequest { target: Some(v1::erase_request::Target::Key(user)) })
+                    .erase(v1::EraseRequest {
+                        target: Some(v1::erase_request::Target::Key(user)),
+                        accept_uncovered: false,
+                    })
                     .await,
             ),
             _ => {}

@@ -140,7 +140,10 @@ async fn other_keys_wait_for_one_hanging_retry_only() {
     }
     fixture.catch_up("all").await.unwrap();
     for target in streams.map(v1::erase_request::Target::Key) {
-        client.erase(v1::EraseRequest { target: Some(target) }).await.unwrap();
+        client
+            .erase(v1::EraseRequest { target: Some(target), accept_uncovered: false })
+            .await
+            .unwrap();
     }
     let _sink = fixture.start_sink();
     fixture.database.wait_for("SELECT count(*), max(retries) FROM model.cleared", "19|1").await;

@@ -21,7 +21,8 @@ async fn answers_report_a_removed_beginning() {
     reckon(node, &["stream", "delete", "gone"]);
     reckon(node, &["stream", "delete", "reused"]);
     append(&client, &["reused"]).await;
-    let (cut, any) = ("`cut` begins at version 2", "lacks removed events");
+    let cut = "error: `cut` begins at version 2";
+    let any = "error: lacks removed events";
     check_commands(
         node,
         &[
@@ -36,16 +37,16 @@ async fn answers_report_a_removed_beginning() {
             ("read cut --backward --limit 3", cut),
             ("read reused", ""),
             ("read reused --until now", ""),
-            ("read reused --from 0", "deleted with the stream"),
+            ("read reused --from 0", "error: deleted with the stream"),
             ("aggregate reused", ""),
             ("subscription create anew --stream reused", ""),
             ("read whole", ""),
             ("follow --stream cut --until-caught-up", cut),
             ("follow --stream cut --from 2 --until-caught-up", ""),
             ("follow --stream cut --from 4 --until-caught-up", ""),
-            ("follow --stream cut --from 6 --until-caught-up", "2 versions after the end"),
+            ("follow --stream cut --from 6 --until-caught-up", "error: 2 versions after the end"),
             ("follow --stream gone --until-caught-up", ""),
-            ("follow --stream gone --from 0 --until-caught-up", "deleted with the stream"),
+            ("follow --stream gone --from 0 --until-caught-up", "error: deleted with the stream"),
             ("follow --stream gone --from 1 --until-caught-up", ""),
             ("follow --prefix gone --from 5 --until-caught-up", any),
             ("follow --prefix gone --from 5 --type Other --until-caught-up", ""),
@@ -54,22 +55,22 @@ async fn answers_report_a_removed_beginning() {
             ("follow --from 7 --until-caught-up", ""),
             ("follow --until-caught-up", any),
             ("follow --prefix whole --until-caught-up", ""),
-            ("follow --from 1000 --until-caught-up", "after the end of the store"),
-            ("subscription create one --stream cut", cut),
+            ("follow --from 1000 --until-caught-up", "error: after the end of the store"),
+            ("subscription create one --stream cut", "`cut` begins at version 2"),
             ("subscription reset one --to-version 2", ""),
-            ("subscription reset one --to beginning", cut),
+            ("subscription reset one --to beginning", "`cut` begins at version 2"),
             ("subscription create all --all --from end", ""),
-            ("subscription reset all --to beginning", any),
+            ("subscription reset all --to beginning", "lacks removed events"),
             ("subscription reset all --to 1000", "after the end of the store"),
             ("version-at cut -1h", ""),
             ("version-at cut now", ""),
             ("version-at whole -1h", ""),
-            ("aggregate cut", "--from-snapshot"),
-            ("aggregate cut --sum n", cut),
-            ("aggregate cut --statistics --to 0", cut),
+            ("aggregate cut", "error: `from_snapshot`"),
+            ("aggregate cut --sum n", "error: below version 2 are removed"),
+            ("aggregate cut --statistics --to 0", "error: below version 2 are removed"),
             ("aggregate cut --from 2", ""),
             ("aggregate cut --from-snapshot", ""),
-            ("aggregate --prefix cu --sum n", any),
+            ("aggregate --prefix cu --sum n", "error: selected events are removed"),
             ("read-all", any),
             ("read-all --prefix cu --from 1", any),
             ("read-all --prefix cu --from 2", ""),
@@ -78,7 +79,7 @@ async fn answers_report_a_removed_beginning() {
             ("count", any),
             ("count --prefix whole", ""),
             ("count --prefix gone", ""),
-            ("any --type T", any),
+            ("any --type T", "lacks removed events"),
             ("any --type Other", ""),
             ("count --prefix reused", ""),
             ("cause correlated process", ""),
@@ -89,7 +90,8 @@ async fn answers_report_a_removed_beginning() {
     );
     assert_eq!(reckon(node, &["version-at", "cut", "-1h"]), "none yet\n");
     reckon(node, &["stream", "truncate", "whole", "--before", "1"]);
-    assert_eq!(reckon(node, &["version-at", "whole", "now"]), "unknown\n");
+    check_commands(node, &[("version-at whole now", "error: `whole` begins at version 1")]);
+    assert_eq!(reckon(node, &["version-at", "whole", "now", "--accept-incomplete"]), "unknown\n");
     let error = reckon_fails(node, &["snapshot", "load", "cut", "--version", "0"]);
     assert!(error.contains("below version 2 are removed"), "{error}");
     assert!(reckon_fails(node, &["snapshot", "load", "reused"]).contains("from its beginning"));

@@ -119,3 +119,30 @@ async fn empty_snapshot_permits_no_scavenge() {
     let error = client.save_snapshot(empty).await.expect_err("the state would be lost");
     assert_eq!(error.value("field"), Some("data"));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn kept_events_fail_after_the_other_streams() {
+    let (store, client) = reckon_testkit::one_node(&[]).await;
+    crate::command_table::check_commands(
+        &store.nodes[0],
+        &[
+            ("append a --type T --data 1", ""),
+            ("append b --type T --data 1", ""),
+            ("snapshot save b --version 0 --data 1", ""),
+            ("scavenge --pattern * --before 1 --dry-run", "of 1 stream remain"),
+        ],
+    );
+    let request =
+        v1::ScavengeRequest { require_snapshot: None, accept_kept: false, ..matching("*", 1) };
+    let refusal = super::try_scavenge(&client, request).await.expect_err("`a` has no snapshot");
+    assert_eq!(refusal.reason(), Some(reckon_api::Reason::EventsKept));
+    assert_eq!(refusal.value("stream"), Some("a"));
+    assert_eq!(scavenge(&client, matching("b", 1)).await, [], "`b` is scavenged already");
+    crate::command_table::check_commands(
+        &store.nodes[0],
+        &[
+            ("scavenge --pattern * --before 1", "error: of 1 stream remain"),
+            ("scavenge --pattern * --before 1 --accept-kept", "of 1 stream remain"),
+        ],
+    );
+}

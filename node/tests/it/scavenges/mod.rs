@@ -33,6 +33,7 @@ fn below(stream: &str, version: u64) -> v1::ScavengeRequest {
         streams: Some(Streams::StreamId(stream.to_owned())),
         before_version: Some(version),
         require_snapshot: Some(false),
+        accept_kept: true,
         ..v1::ScavengeRequest::default()
     }
 }

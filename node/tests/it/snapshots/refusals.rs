@@ -187,6 +187,7 @@ async fn blank_snapshot_and_scavenge_never_both_succeed() {
         let request = v1::ScavengeRequest {
             streams: Some(v1::scavenge_request::Streams::StreamId(stream.clone())),
             before_version: Some(2),
+            accept_kept: true,
             ..v1::ScavengeRequest::default()
         };
         let scavenging = client.scavenge(request).try_collect::<Vec<_>>();

@@ -11,7 +11,10 @@ use super::calls::Calls;
 use crate::messages::{events_to, expect_refusal};
 
 pub fn erasure_of(stream_id: &str) -> v1::EraseRequest {
-    v1::EraseRequest { target: Some(v1::erase_request::Target::StreamId(stream_id.to_owned())) }
+    v1::EraseRequest {
+        target: Some(v1::erase_request::Target::StreamId(stream_id.to_owned())),
+        accept_uncovered: false,
+    }
 }
 
 pub async fn only_streams_with_a_rule_are_erased() {

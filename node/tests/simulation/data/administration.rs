@@ -85,7 +85,7 @@ impl Caller {
         loop {
             let target = Some(v1::erase_request::Target::StreamId(stream.to_owned()));
             let mut node = StreamsClient::new(self.client.choose_node());
-            let request = self.request(v1::EraseRequest { target });
+            let request = self.request(v1::EraseRequest { target, accept_uncovered: true });
             if self.call("Erase", node.erase(request)).await.is_ok() {
                 break;
             }

@@ -64,6 +64,7 @@ stores:
       restoreFrom.backupID: {set: old-backup, also: *restore, input: old-backup, wrong: "", change: Refused}
       restoreFrom.position: {set: 777, also: *restore, input: "position: Some(777)", wrong: -1, change: Refused}
       restoreFrom.time: {set: "2026-11-01T00:00:00Z", also: *restore, input: 2026-11-01, change: Refused}
+      restoreFrom.acceptIncomplete: {set: true, also: *restore, input: "accept_incomplete: Some(true)", change: Refused}
       restoreFrom.credentials: {set: other-secret, also: *restore, effect: other-secret, wrong: "", change: Refused}
       restoreFrom.volume: {set: other-claim, also: {restoreFrom: {url: "file:///restore/a"}}, effect: other-claim, wrong: "", change: Refused}
 

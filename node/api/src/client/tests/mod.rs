@@ -245,7 +245,7 @@ async fn broken_read_continues_after_excluded_events() {
 #[tokio::test]
 async fn count_adds_parts_across_a_failover() {
     let (first, second) = replicas(vec![], vec![]).await;
-    let client = client(&[&first, &second]);
+    let client = client(&[&first, &second]).accept_incomplete();
     fill(&client, &["orders"], 10).await;
     let mut shown = Vec::new();
     let counting = client.count_with_progress(v1::CountRequest::default(), |part| {

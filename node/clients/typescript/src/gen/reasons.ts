@@ -87,4 +87,9 @@ export const RETRY_HELPS = {
   SELECTOR_CHANGED: false,
   EVENTS_MISSING: false,
   ATTEMPT_SUPERSEDED: false,
+  DATA_UNCOVERED: false,
+  EVENTS_KEPT: false,
+  BACKUP_INCOMPLETE: false,
+  ARCHIVE_INCOMPLETE: false,
+  ARCHIVE_OUT_OF_ORDER: false,
 };

@@ -250,6 +250,7 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
       conversion.acceptUnconverted = true;
       return silently(Promise.resolve());
     },
+    "erase-uncovered": async () => (await store.eraseStream(name, { acceptUncovered: true })).readableEvents,
     "break-upcast": () => {
       const upcasts = [{ fromVersion: 1, transform: '{"data": event.data.missing}' }];
       return silently(store.raw.schemas.register({ eventType: name, version: 2, definition: { upcasts } }));

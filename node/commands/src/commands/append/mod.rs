@@ -115,7 +115,10 @@ impl Append {
                 "the event has no data: `--data -` reads standard input, and `--data ''` omits this notice",
             )?,
             Some(source) if !source.is_empty() && event.data.is_empty() => {
-                output.notice(&format!("the event has no data: `--data {source}` is empty"))?;
+                return Err(Failure::Usage {
+                    message: format!("`--data {source}` is empty, so nothing is appended"),
+                    hint: Some("`--data ''` appends an event without data"),
+                });
             }
             _ => {}
         }

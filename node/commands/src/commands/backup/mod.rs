@@ -7,6 +7,7 @@ mod tidy;
 use std::time::Duration;
 
 use clap::Subcommand;
+use clap::builder::NonEmptyStringValueParser;
 use futures::StreamExt as _;
 use futures::future::join_all;
 use reckon_api::client::{Step, Steps};
@@ -53,6 +54,9 @@ struct StoreArgs {
     /// has backups there.
     #[arg(long, value_name = "ID")]
     cluster_id: Option<String>,
+    /// Use the node's own store although a promotion has closed it.
+    #[arg(long)]
+    accept_replaced: bool,
 }
 
 #[derive(Debug, Subcommand)]
@@ -68,6 +72,9 @@ Examples:
         /// Verify only the sizes of the copied files, instead of reading all of them back.
         #[arg(long)]
         verify_sizes: bool,
+        /// Also back up a store that a promotion has closed.
+        #[arg(long)]
+        accept_replaced: bool,
     },
     /// List the backups of a store, the oldest first.
     #[command(after_help = "\
@@ -128,6 +135,9 @@ Examples:
         /// Show what would be deleted, without deleting it.
         #[arg(long)]
         dry_run: bool,
+        /// Also prune the backups of a store that a promotion has closed.
+        #[arg(long)]
+        accept_replaced: bool,
     },
     Tidy(tidy::Tidy),
     /// Declare that this store has replaced the one that it was copied from. It may then change that store's backups
@@ -135,7 +145,7 @@ Examples:
     #[command(after_help = "Examples:\n  reckon backup take-over --to s3://backups/orders")]
     TakeOver {
         /// The location of the backups. Without it, only the archives are taken over.
-        #[arg(long = "to", value_name = "URL")]
+        #[arg(long = "to", value_name = "URL", value_parser = NonEmptyStringValueParser::new())]
         url: Option<String>,
     },
 }
@@ -145,9 +155,10 @@ Examples:
 #[command(after_help = "\
 Examples:
   reckon restore -e orders-0:7430 --from s3://backups/orders --cluster-id 9f1c --activate
-  reckon restore --from file:///backups --cluster-id 9f1c --point time:2026-03-01T12:00:00Z
+  reckon restore --from file:///backups --cluster-id 9f1c --point time:2026-03-01T12:00:00Z --accept-incomplete
   reckon restore --from file:///backups --point time:2026-03-01T12:00:00Z --dry-run
   reckon restore -e standby-0:7430 --from s3://backups/orders --cluster-id 9f1c --follow")]
+#[allow(clippy::struct_excessive_bools, reason = "each one is a flag of the command line")]
 pub struct Restore {
     /// The location of the backups, as for `reckon backup`.
     #[arg(long, value_name = "URL")]
@@ -168,6 +179,9 @@ pub struct Restore {
     /// Open the new store to clients immediately. Otherwise it stays closed until it is activated.
     #[arg(long)]
     activate: bool,
+    /// Restore a point although it may lack requested events, as for a time between two points.
+    #[arg(long, conflicts_with = "follow")]
+    accept_incomplete: bool,
     /// Make the node a standby: it follows the newest point, and founds the store at `reckon standby promote`.
     #[arg(long, conflicts_with_all = ["point", "activate"])]
     follow: bool,
@@ -201,22 +215,30 @@ fn point(text: &str) -> Result<Point, String> {
 impl Backup {
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         match self.command {
-            Command::Create { location, verify_sizes } => {
+            Command::Create { location, verify_sizes, accept_replaced } => {
                 let verification = verification(verify_sizes);
-                let request = v1::CreateBackupRequest { url: location.url, verification };
+                let request =
+                    v1::CreateBackupRequest { url: location.url, verification, accept_replaced };
                 let created = wait_for_result(client.create_backup(request)).await?;
                 print_created(&created, output)
             }
             Command::List { location, store } => {
-                let cluster_id = store.cluster_id.unwrap_or_default();
-                let request = v1::ListBackupsRequest { url: location.url, cluster_id };
+                let request = v1::ListBackupsRequest {
+                    url: location.url,
+                    cluster_id: store.cluster_id.unwrap_or_default(),
+                    accept_replaced: store.accept_replaced,
+                };
                 let listed = client.list_backups(request).await?;
                 print_list(&listed, output)?;
                 match (listed.backups.len(), listed.unreadable.len()) {
                     (0, 0) => output.notice(NO_BACKUPS),
                     (_, 0) => Ok(()),
                     (_, unreadable) => {
-                        output.notice(&format!("{unreadable} of the backups cannot be read"))
+                        output.flush()?;
+                        Err(Failure::Finding {
+                            message: format!("{unreadable} of the backups cannot be read"),
+                            hint: "repair the access to them, or remove them with `reckon backup delete`",
+                        })
                     }
                 }
             }
@@ -226,6 +248,7 @@ impl Backup {
                     cluster_id: store.cluster_id.unwrap_or_default(),
                     backup_id: id.unwrap_or_default(),
                     verification: verification(verify_sizes),
+                    accept_replaced: store.accept_replaced,
                 };
                 let verified = wait_for_result(client.verify_backup(request)).await?;
                 show::report_archives(&verified, output)?;
@@ -247,7 +270,14 @@ impl Backup {
                 };
                 print_removed(&pruned, None, false, output)
             }
-            Command::Prune { location, keep_last, keep_within, window, dry_run } => {
+            Command::Prune {
+                location,
+                keep_last,
+                keep_within,
+                window,
+                dry_run,
+                accept_replaced,
+            } => {
                 if !dry_run {
                     output
                         .confirmation
@@ -262,6 +292,7 @@ impl Backup {
                     keep_within_ms,
                     window_ms,
                     dry_run,
+                    accept_replaced,
                 };
                 let pruned = client.prune_backups(request).await?;
                 print_removed(&pruned, Some(pruned.kept), dry_run, output)?;
@@ -282,6 +313,7 @@ impl Restore {
             cluster_id: self.cluster_id.unwrap_or_default(),
             volume_id: String::new(),
             activate: self.activate,
+            accept_incomplete: self.accept_incomplete,
         };
         if self.dry_run {
             let request = v1::PlanRestoreRequest { restore: Some(request) };

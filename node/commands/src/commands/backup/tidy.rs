@@ -18,7 +18,7 @@ pub struct Tidy {
     #[command(flatten)]
     location: Location,
     /// The cluster id of the replaced store. Default: the source of this store.
-    #[arg(long, value_name = "ID")]
+    #[arg(long, value_name = "ID", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     cluster_id: Option<String>,
     /// Continue although the backups may have events that the promotion has lost.
     #[arg(long)]

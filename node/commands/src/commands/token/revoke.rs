@@ -29,6 +29,10 @@ pub struct Revoke {
     /// Why the tokens are revoked.
     #[arg(long, value_name = "TEXT")]
     reason: Option<String>,
+
+    /// Revoke a token or an issuer although this store does not accept it.
+    #[arg(long)]
+    accept_unmatched: bool,
 }
 
 /// List the revocations that are in force.
@@ -88,14 +92,16 @@ impl Revoke {
         let peek = token.as_deref().map(jwt::peek).transpose()?;
         let expiry_us = peek.map(|peek| peek.link.expires_at * MICROSECONDS_PER_SECOND);
         let reason = self.reason.unwrap_or_default();
-        let answer =
-            client.revoke(v1::RevokeRequest { target: Some(target), reason, expiry_us }).await?;
+        let accept_unmatched = self.accept_unmatched;
+        if let Some(token) = token.filter(|_| !accept_unmatched) {
+            refuse_foreign(client, token).await?;
+        }
+        let request =
+            v1::RevokeRequest { target: Some(target), reason, expiry_us, accept_unmatched };
+        let answer = client.revoke(request).await?;
         let revocation = answer.revocation.unwrap_or_default();
         wait_for_end_of_second(&revocation).await;
-        let notice = match token {
-            Some(token) if answer.notice.is_empty() => find_other_refusal(client, token).await,
-            _ => Some(answer.notice).filter(|notice| !notice.is_empty()),
-        };
+        let notice = Some(answer.notice).filter(|notice| !notice.is_empty());
         let printed = PrintedRevocation { notice, ..PrintedRevocation::from(revocation) };
         if output.is_json() {
             output.json(&printed)?;
@@ -117,19 +123,26 @@ async fn wait_for_end_of_second(revocation: &v1::Revocation) {
     }
 }
 
-/// Finds out whether the token belongs to another store, where it stays valid.
-async fn find_other_refusal(client: &Client, token: String) -> Option<String> {
+/// Refuses a token of another store, where it would stay valid.
+async fn refuse_foreign(client: &Client, token: String) -> Result<(), Failure> {
     let last = capability::inspect(&token).ok().and_then(|mut chain| chain.pop());
     // The store refuses every proof.
     if last.is_some_and(|link| link.audience != link.store) {
-        return None;
+        return Ok(());
     }
-    let error = client.verify_token(v1::VerifyTokenRequest { token: token.into() }).await.err()?;
-    let is_foreign = matches!(
-        error.reason()?,
-        Reason::InvalidSignature | Reason::InvalidDelegation | Reason::InvalidResource
-    );
-    is_foreign.then(|| format!("the revocation matches no token that this store accepts: {error}"))
+    let verified = client.verify_token(v1::VerifyTokenRequest { token: token.into() }).await;
+    let foreign = [Reason::InvalidSignature, Reason::InvalidDelegation, Reason::InvalidResource];
+    match verified {
+        Err(error) if error.reason().is_some_and(|reason| foreign.contains(&reason)) => {
+            Err(Failure::Finding {
+                message: format!(
+                    "nothing is revoked, because this store does not accept the token: {error}"
+                ),
+                hint: "revoke it in its own store, or add --accept-unmatched",
+            })
+        }
+        _ => Ok(()),
+    }
 }
 
 impl Revocations {

@@ -156,10 +156,11 @@ impl Deriver {
             let input = Input::new(event, &view);
             let derivation = self.derive(event, &input, &mut bytes);
             steps += input.steps();
-            let stops = derivation.is_err() && !self.definition.skip_failed;
+            let has_failed = derivation.is_err() && !self.definition.skip_failed;
             derivations.push(derivation);
             // A transform can make events much larger, and can take long.
-            if stops || bytes >= limits::LINK_BATCH_BYTES || steps >= limits::LINK_BATCH_STEPS {
+            if has_failed || bytes >= limits::LINK_BATCH_BYTES || steps >= limits::LINK_BATCH_STEPS
+            {
                 break;
             }
         }

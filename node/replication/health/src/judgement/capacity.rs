@@ -46,6 +46,12 @@ pub(super) fn describe_full_members(answered: &[&StatusResponse]) -> Vec<String>
     messages
 }
 
+/// Whether the leader has no room for appends.
+pub(super) fn refuses_appends(answered: &[&StatusResponse]) -> bool {
+    let leaders = answered.iter().filter(|status| status.role() == Role::Leader);
+    leaders.filter_map(|leader| leader.append_room.as_ref()).any(|room| !room.full.is_empty())
+}
+
 fn disk_is_full(status: &StatusResponse) -> bool {
     let available = status.bytes.get("disk_available");
     available.is_some_and(|available| *available < UNREPORTED_DISK_RESERVE)

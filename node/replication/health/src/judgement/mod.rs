@@ -44,7 +44,7 @@ pub fn judge(
     let checks: Vec<v1::Check> = wanted
         .iter()
         .map(|kind| {
-            let Verdict { status, message, data } = match kind {
+            let Verdict { status, message, data, fails_calls } = match kind {
                 CheckKind::MembershipConsensus => membership_consensus(&views, observer),
                 CheckKind::LeaderConsensus => leader_consensus(&views, membership),
                 CheckKind::LogConsistency => log_consistency(&views, timing.at_us),
@@ -58,6 +58,7 @@ pub fn judge(
                 at_us: timing.at_us,
                 duration_us: timing.duration_us,
                 data,
+                fails_calls,
             }
         })
         .collect();
@@ -97,34 +98,42 @@ struct Verdict {
     status: ConsistencyResult,
     message: String,
     data: Option<Data>,
+    fails_calls: bool,
 }
 
 /// The problems that a check found. Only those with the worst result appear in the message.
 #[derive(Debug, Default)]
-struct Findings(Vec<(ConsistencyResult, String)>);
+struct Findings {
+    problems: Vec<(ConsistencyResult, String)>,
+    fails_calls: bool,
+}
 
 impl Findings {
     fn degraded(&mut self, message: String) {
-        self.0.push((ConsistencyResult::Degraded, message));
+        self.problems.push((ConsistencyResult::Degraded, message));
+    }
+
+    /// A problem because of which calls of clients fail.
+    fn failing(&mut self, message: String) {
+        self.fails_calls = true;
+        self.degraded(message);
     }
 
     fn split_brain(&mut self, message: String) {
-        self.0.push((ConsistencyResult::SplitBrain, message));
+        self.problems.push((ConsistencyResult::SplitBrain, message));
     }
 
     /// The worst result and all messages that have it; `healthy` if there is no problem.
     fn verdict(self, healthy: String, data: Data) -> Verdict {
-        let worst = self.0.iter().map(|(status, _)| *status).max();
-        let Some(status) = worst else {
-            return Verdict {
-                status: ConsistencyResult::Healthy,
-                message: healthy,
-                data: Some(data),
-            };
+        let Self { problems, fails_calls } = self;
+        let data = Some(data);
+        let Some(status) = problems.iter().map(|(status, _)| *status).max() else {
+            let status = ConsistencyResult::Healthy;
+            return Verdict { status, message: healthy, data, fails_calls };
         };
-        let worst = self.0.into_iter().filter(|(found, _)| *found == status);
+        let worst = problems.into_iter().filter(|(found, _)| *found == status);
         let messages: Vec<_> = worst.map(|(_, message)| message).collect();
-        Verdict { status, message: messages.join("; "), data: Some(data) }
+        Verdict { status, message: messages.join("; "), data, fails_calls }
     }
 }
 
@@ -170,7 +179,7 @@ fn membership_consensus(views: &Views<'_>, observer: &Observer) -> Verdict {
         } else {
             format!(": use the store {successor}")
         };
-        findings.degraded(format!("a standby has replaced it, so it is closed{pointer}"));
+        findings.failing(format!("a standby has replaced it, so it is closed{pointer}"));
     }
     let known = views.memberships();
     for (index, one) in known.iter().enumerate() {
@@ -270,7 +279,7 @@ fn leader_consensus(views: &Views<'_>, membership: &v1::Membership) -> Verdict {
         if let Some(leader) = membership.members.iter().find(|member| member.node_id == leader_id)
             && !cut_off.is_empty()
         {
-            findings.degraded(format!(
+            findings.failing(format!(
                 "{} cannot connect to {}, the client address of leader {leader_id}, to forward appends",
                 name_members(&cut_off),
                 leader.client_address
@@ -335,20 +344,11 @@ fn log_consistency(views: &Views<'_>, at_us: u64) -> Verdict {
             ));
         }
     }
-    for view in views.answered.iter().filter(|view| !view.fenced_files.is_empty()) {
-        let (node_id, files) = (view.node_id, view.fenced_files.len());
-        let is_alone = view.membership.as_ref().is_some_and(|it| it.members.len() == 1);
-        findings.degraded(if is_alone {
-            format!(
-                "the only member has damaged files: {files}; put intact copies back and restart it, or restore a backup"
-            )
-        } else {
-            format!("member {node_id} is replacing damaged files: {files}")
-        });
-    }
+    find_damage(views, &mut findings);
     for message in capacity::describe_full_members(&views.answered) {
         findings.degraded(message);
     }
+    findings.fails_calls |= capacity::refuses_appends(&views.answered);
     let newest_us = clock::newest_event_us(&views.answered);
     if let Some(message) = clock::describe_clock_ahead(newest_us, at_us) {
         findings.degraded(message);
@@ -366,6 +366,26 @@ fn log_consistency(views: &Views<'_>, at_us: u64) -> Verdict {
     };
     let healthy = format!("no differences between the {} found", name_compared(views));
     findings.verdict(healthy, Data::Log(data))
+}
+
+fn find_damage(views: &Views<'_>, findings: &mut Findings) {
+    // A member that is not ready may have no events yet.
+    let has_intact = views.answered.iter().any(|view| view.ready && view.fenced_files.is_empty());
+    for view in views.answered.iter().filter(|view| !view.fenced_files.is_empty()) {
+        let node_id = view.node_id;
+        let files = view.fenced_files.len();
+        if view.membership.as_ref().is_some_and(|it| it.members.len() == 1) {
+            findings.failing(format!(
+                "the only member has damaged files: {files}; put intact copies back and restart it, or restore a backup"
+            ));
+        } else if has_intact {
+            findings.degraded(format!("member {node_id} is replacing damaged files: {files}"));
+        } else {
+            findings.failing(format!(
+                "member {node_id} has damaged files: {files}, and no ready member is intact"
+            ));
+        }
+    }
 }
 
 fn name_compared(views: &Views<'_>) -> &'static str {
@@ -408,7 +428,7 @@ fn quorum(views: &Views<'_>, membership: &v1::Membership) -> Verdict {
         margin: signed(available) - signed(required),
         can_lose: count(can_lose),
     };
-    Verdict { status, message, data: Some(Data::Quorum(data)) }
+    Verdict { status, message, data: Some(Data::Quorum(data)), fails_calls: false }
 }
 
 /// The client address that the store has for one of several voters, if that voter advertises another port.

@@ -386,6 +386,27 @@ fn lagging_or_damaged_voter_is_degraded() {
 }
 
 #[test]
+fn only_problems_that_reach_clients_fail_calls() {
+    let damaged = |it: &mut v1::StatusResponse| it.fenced_files = vec!["runs/0-1".to_owned()];
+    let full = |it: &mut v1::StatusResponse| {
+        let full = "its disk is full".to_owned();
+        it.append_room = Some(v1::AppendRoom { full, ..v1::AppendRoom::default() });
+    };
+    let two_damaged = || Store::healthy().with(1, damaged).with(2, damaged);
+    for (case, store, expected) in [
+        ("healthy", Store::healthy(), false),
+        ("one intact member", two_damaged(), false),
+        ("no intact member", two_damaged().with(3, damaged), true),
+        ("an empty member", two_damaged().with(3, |it| it.ready = false), true),
+        ("full follower", Store::healthy().with(2, full), false),
+        ("full leader", Store::healthy().with(1, full), true),
+        ("closed", Store::healthy().with(1, |it| it.replaced = true), true),
+    ] {
+        assert_eq!(store.judge().checks.iter().any(|it| it.fails_calls), expected, "{case}");
+    }
+}
+
+#[test]
 fn newest_event_ahead_of_clock_is_degraded() {
     let newest_us = 1_772_454_600_000_001;
     let store = Store::healthy().with(2, |it| it.last_us = newest_us);

@@ -36,12 +36,18 @@ pub const RESTORED_RUN_KEY_PAGES: usize = 32;
 pub const KEY_CATCH_UP_MAX: Duration = Duration::from_secs(3);
 /// Keys that the leader keeps in memory for appends.
 pub const CACHED_KEYS_MAX: usize = 10_000;
-/// Streams that are examined for data that a rule or an erasure does not cover.
+/// Streams that a bounded search examines for data that a rule or an erasure does not cover, and a page of any other.
 pub const EXAMINED_STREAMS_MAX: usize = 1_000;
 /// Events that are examined for the same purpose, in these streams and in links.
 pub const EXAMINED_EVENTS_MAX: usize = 500_000;
 /// Places with such data that an answer names.
 pub const UNCOVERED_PLACES_MAX: usize = 20;
+/// Searches of erasures that continue after their calls. A further one ends with its call.
+pub const CONTINUED_SEARCHES_MAX: usize = 16;
+/// Longest time for such a search.
+pub const CONTINUED_SEARCH_TIMEOUT: Duration = Duration::from_hours(24);
+/// How long its result waits for a repetition of the erasure.
+pub const CONTINUED_SEARCH_KEPT: Duration = Duration::from_mins(10);
 
 const _: () = {
     assert!(KEY_COMMAND_KEYS_MAX <= KEY_BATCH_MAX && KEY_PAGE_KEYS <= KEY_BATCH_MAX as u64);

@@ -160,7 +160,7 @@ impl Continuous {
                 }
                 tracing::info!(why, "the continuous backup begins with a backup");
                 self.report(|status| status.makes_backup = true);
-                let request = v1::CreateBackupRequest { url: url.clone(), verification: 0 };
+                let request = v1::CreateBackupRequest { url: url.clone(), ..Default::default() };
                 self.service.create_backup(request, watch::Sender::default()).await?;
                 self.service.is_chain_damaged.store(false, Ordering::Relaxed);
                 *backed_up_at = Some(Instant::now());

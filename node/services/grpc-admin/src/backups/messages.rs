@@ -73,6 +73,9 @@ pub(super) fn job_error_status(error: &BackupError) -> Status {
             [("field", "cluster_id".to_owned()), ("known", cluster_ids.join(","))],
         ),
         BackupError::NotFound(_) => Reason::BackupNotFound.plain(message),
+        BackupError::Incomplete { id, .. } => {
+            Reason::BackupIncomplete.status(message, [("backup_id", id)])
+        }
         BackupError::Damaged { object, .. } => {
             Reason::BackupDamaged.status(message, [("object", object)])
         }

@@ -95,13 +95,22 @@ impl BackupsService {
         })
     }
 
-    /// Returns the requested store id, or the id of this node's store if the request has none.
-    fn cluster_id(&self, asked: String) -> String {
-        if !asked.is_empty() {
-            return asked;
+    /// Refuses a closed store. A client may have the endpoints of its successor too, and means that one.
+    fn check_not_replaced(&self, accept_replaced: bool) -> Result<(), Status> {
+        if self.node.is_replaced() && !accept_replaced {
+            return Err(reckon_requests::admission::replaced_status(&self.node));
         }
+        Ok(())
+    }
+
+    /// Returns the requested store id, or the id of this node's store if the request has none.
+    fn cluster_id(&self, asked: String, accept_replaced: bool) -> Result<String, Status> {
+        if !asked.is_empty() {
+            return Ok(asked);
+        }
+        self.check_not_replaced(accept_replaced)?;
         let member = self.node.member();
-        member.map_or_default(|member| member.identity().cluster_id.clone())
+        Ok(member.map_or_default(|member| member.identity().cluster_id.clone()))
     }
 
     /// Runs a job on a repository on another thread. The job is cancelled when the caller ends the call or the node
@@ -241,7 +250,7 @@ impl BackupsService {
         told: watch::Sender<Progress>,
     ) -> Result<v1::Backup, Status> {
         let thoroughness = thoroughness(request.verification());
-        let cluster_id = self.cluster_id(request.cluster_id);
+        let cluster_id = self.cluster_id(request.cluster_id, request.accept_replaced)?;
         let point = id_or_latest(request.backup_id)?;
         let member = self.node.member().filter(|member| member.identity().cluster_id == cluster_id);
         if let Some(member) = &member {
@@ -289,6 +298,7 @@ impl BackupsService {
         request: Request<v1::CreateBackupRequest>,
     ) -> Result<Pages<v1::CreateBackupResponse>, Status> {
         use v1::create_backup_response::Message;
+        self.check_not_replaced(request.get_ref().accept_replaced)?;
         let (service, request) = (self.clone(), request.into_inner());
         let (tell, told) = watch::channel(Progress::default());
         let answer = |message| v1::CreateBackupResponse { message: Some(message) };
@@ -311,8 +321,8 @@ impl BackupsService {
         &self,
         request: Request<v1::ListBackupsRequest>,
     ) -> Result<v1::ListBackupsResponse, Status> {
-        let v1::ListBackupsRequest { url, cluster_id } = request.into_inner();
-        let cluster_id = self.cluster_id(cluster_id);
+        let v1::ListBackupsRequest { url, cluster_id, accept_replaced } = request.into_inner();
+        let cluster_id = self.cluster_id(cluster_id, accept_replaced)?;
         let listing = self.run_job(url, watch::Sender::default(), |repository, job| async move {
             let folder = repository.folder_of(&cluster_id).await?;
             folder.check_owner().await?;
@@ -380,8 +390,15 @@ impl BackupsService {
         &self,
         request: Request<v1::PruneBackupsRequest>,
     ) -> Result<v1::PruneBackupsResponse, Status> {
-        let v1::PruneBackupsRequest { url, keep_last, keep_within_ms, dry_run, window_ms } =
-            request.into_inner();
+        let v1::PruneBackupsRequest {
+            url,
+            keep_last,
+            keep_within_ms,
+            dry_run,
+            window_ms,
+            accept_replaced,
+        } = request.into_inner();
+        self.check_not_replaced(accept_replaced)?;
         if keep_last == 0 && keep_within_ms == 0 && window_ms == 0 {
             return Err(invalid(
                 "keep_last",

@@ -88,7 +88,9 @@ impl BackupsService {
         &self,
         request: v1::RestoreRequest,
     ) -> Result<v1::PlanRestoreResponse, Status> {
-        let v1::RestoreRequest { url, from_cluster_id, point, cluster_id, .. } = request;
+        let v1::RestoreRequest {
+            url, from_cluster_id, point, cluster_id, accept_incomplete, ..
+        } = request;
         let point = point_of(point)?;
         let keyring = self.node.environment().keyring.clone();
         let node = self.node.clone();
@@ -101,6 +103,7 @@ impl BackupsService {
             let mut selection = select(&folder, &point).await?;
             let bytes = backup::check_fetch(&folder, &selection, &keyring, &mut job).await?;
             revocations::inherit(&node, &folder, &mut selection).await?;
+            selection.check_complete(accept_incomplete)?;
             let point = v1::Backup { bytes, ..describe_backup(selection.id, &selection.manifest) };
             Ok(v1::PlanRestoreResponse { point: Some(point), notices: selection.notices })
         })
@@ -137,9 +140,11 @@ impl BackupsService {
         let keyring = self.node.environment().keyring.clone();
         let node = self.node.clone();
         let new_cluster_id = request.cluster_id.clone();
+        let accept_incomplete = request.accept_incomplete;
         let fetched = self.run_job(request.url, told, move |repository, mut job| async move {
             let folder = find_source(&repository, &from, &new_cluster_id).await?;
             let mut selection = select(&folder, &point).await?;
+            selection.check_complete(accept_incomplete)?;
             tracing::info!(
                 id = selection.id,
                 position = selection.manifest.position,
@@ -148,6 +153,7 @@ impl BackupsService {
             let checkpoint = backup::fetch(&folder, &selection, &store, &keyring, &mut job).await?;
             // After the files, so that it has the revocations of that time too.
             let first_group = revocations::inherit(&node, &folder, &mut selection).await?;
+            selection.check_complete(accept_incomplete)?;
             Ok((selection, checkpoint, first_group))
         });
         let (Selection { id: backup_id, manifest, notices, .. }, checkpoint, first_group) =
@@ -207,10 +213,13 @@ impl BackupsService {
 /// Selects a point, and says if the history continues in another store.
 async fn select(folder: &Folder, point: &Point) -> Result<Selection, BackupError> {
     let mut selection = backup::choose(folder, point).await?;
-    let Selection { manifest, notices, .. } = &mut selection;
+    let Selection { manifest, notices, is_incomplete, .. } = &mut selection;
     if *point == Point::Latest {
         match folder.check_end(manifest).await {
-            Err(lost @ BackupError::Damaged { .. }) => notices.push(lost.to_string()),
+            Err(lost @ BackupError::Damaged { .. }) => {
+                notices.push(lost.to_string());
+                *is_incomplete = true;
+            }
             checked => checked?,
         }
     }
@@ -221,6 +230,7 @@ async fn select(folder: &Folder, point: &Point) -> Result<Selection, BackupError
         && folder.newest_point().await?.is_some_and(|newest| newest.state == state)
     {
         notices.push(format!("{}: later events are only in its backups", replaced_by(id)));
+        *is_incomplete |= *point == Point::Latest;
     }
     if manifest.needs_keys {
         match folder.successors_since(manifest.generation).await {

@@ -37,8 +37,16 @@ pub(super) async fn inherit(
     let now_us = (node.environment().clock)();
     let saved = folder.read_revocations(&point.manifest, now_us).await?;
     // A node without a security folder checks no tokens.
-    point.notices.extend(saved.notice.filter(|_| node.security().current().is_some()));
-    first_group(node, &saved.lists, &mut point.notices)
+    if node.security().current().is_some() {
+        point.notices.extend(saved.notice);
+        point.is_incomplete |= saved.is_damaged;
+    }
+    let mut omissions = Vec::new();
+    let group = first_group(node, &saved.lists, &mut omissions)?;
+    for omission in omissions {
+        point.add_lack(omission);
+    }
+    Ok(group)
 }
 
 /// See [`reckon_member::standby::InheritRevocations`].

@@ -2,9 +2,11 @@
 //!
 //! Members compare issuers exactly, so a revocation is stored with the spelling that the tokens have.
 
+use reckon_api::Reason;
 use reckon_security::capability::is_did;
 use reckon_security::policy::{Mode, Policy};
 use reckon_security::revocation::{Revocation, Target};
+use tonic::Status;
 
 /// Replaces another spelling of an issuer by that in its tokens. Other targets stay as they are.
 pub(super) fn respell(target: Target, policy: Option<&Policy>) -> Target {
@@ -24,6 +26,19 @@ pub(super) fn respell(target: Target, policy: Option<&Policy>) -> Target {
         Some(first) if similar.all(|other| other == first) => Target::Issuer(first.to_owned()),
         _ => target,
     }
+}
+
+/// Refuses the URL of an issuer that the policy does not name: the tokens that were meant would stay valid.
+pub(super) fn require_known_issuer(target: &Target, policy: Option<&Policy>) -> Result<(), Status> {
+    let (Target::Issuer(issuer), Some(policy)) = (target, policy) else { return Ok(()) };
+    if is_did(issuer) || policy.issuers().any(|known| known == issuer) {
+        return Ok(());
+    }
+    let message = format!(
+        "the policy has no issuer {issuer:?}, so the revocation would lock out no caller; correct it, or set \
+         accept_unmatched"
+    );
+    Err(Reason::InvalidArgument.status(message, [("field", "target.issuer"), ("value", issuer)]))
 }
 
 /// Why a revocation may lock out no caller; empty: there is no such doubt. `now` is in seconds since 1970 UTC.
@@ -94,6 +109,16 @@ mod tests {
             (&format!(" {}#key", key.did()), key.did()),
         ] {
             assert_eq!(respell(issuer(given), Some(&policy())), issuer(expected));
+        }
+    }
+
+    #[test]
+    fn only_unknown_issuer_url_is_refused() {
+        for (given, is_refused) in
+            [(ISSUER, false), (Key::generate().did(), false), ("https://other.test", true)]
+        {
+            let checked = require_known_issuer(&issuer(given), Some(&policy()));
+            assert_eq!(checked.is_err(), is_refused, "{given}");
         }
     }
 

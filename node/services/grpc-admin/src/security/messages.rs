@@ -189,6 +189,7 @@ mod tests {
             target: Some(v1::RevocationTarget { kind: Some(kind) }),
             reason: String::new(),
             expiry_us: expiry.map(micros),
+            accept_unmatched: false,
         };
         requested_revocation(request, "admin", NOW)
     }

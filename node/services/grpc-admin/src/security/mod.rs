@@ -72,8 +72,14 @@ impl SecurityService {
         author: &Author,
     ) -> Result<v1::RevokeResponse, Status> {
         let now = self.now();
+        let accept_unmatched = request.accept_unmatched;
         let mut wanted = messages::requested_revocation(request, &author.name, now)?;
         wanted.target = self.respell(wanted.target);
+        let loaded = self.admission.node().security().current();
+        let policy = loaded.as_ref().map(|loaded| &loaded.policy);
+        if !accept_unmatched {
+            matching::require_known_issuer(&wanted.target, policy)?;
+        }
         author.check_can_undo(&wanted.target)?;
         let (_turn, known) = self.begin_change(&leading, author).await?;
         // A revocation by time stays possible, because it can replace any number of others.
@@ -90,8 +96,7 @@ impl SecurityService {
         }
         let known = self.propose(&leading, &Change::Revoke(wanted.clone())).await?;
         let stored = known.set.get(&wanted.target).unwrap_or(&wanted);
-        let loaded = self.admission.node().security().current();
-        let notice = matching::notice(stored, loaded.as_ref().map(|loaded| &loaded.policy), now);
+        let notice = matching::notice(stored, policy, now);
         Ok(v1::RevokeResponse { revocation: Some(messages::revocation(stored)), notice })
     }
 

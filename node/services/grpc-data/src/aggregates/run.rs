@@ -95,6 +95,7 @@ impl Run<'_> {
             if are_complete? {
                 let gap = gap?;
                 selection.check_gap(gap)?;
+                selection.check_erased(partial.covered.erased_events)?;
                 (partial.covered.removed, partial.covered.doubt) = (gap.removed, gap.doubt);
                 // Without removals, an error cannot be their consequence.
                 return outcome.map(|()| (partial.aggregate, partial.covered));

@@ -93,6 +93,14 @@ impl Selection {
         Err(wire::aggregate_incomplete(gap.removed))
     }
 
+    /// Refuses an aggregation that has skipped events with erased data, unless the request accepts that.
+    pub fn check_erased(&self, events: u64) -> Result<(), Status> {
+        if events == 0 || self.accept_incomplete {
+            return Ok(());
+        }
+        Err(wire::aggregate_of_erased(events))
+    }
+
     /// Finds the first and the last selected event.
     pub fn open(
         &self,

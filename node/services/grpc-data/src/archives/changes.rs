@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reckon_api::v1;
+use reckon_api::{Reason, v1};
 use reckon_raft::Member;
 use reckon_requests::leading::Leading;
 use reckon_requests::refusals::OrStatus as _;
@@ -59,12 +59,22 @@ impl ArchivesService {
         request: v1::RestoreArchiveRequest,
     ) -> Result<v1::RestoreArchiveResponse, Status> {
         wire::check_archive_target(&request)?;
-        let v1::RestoreArchiveRequest { stream_id, key, target_stream_id, page_token } = request;
+        let v1::RestoreArchiveRequest {
+            stream_id,
+            key,
+            target_stream_id,
+            page_token,
+            accept_incomplete,
+            accept_out_of_order,
+        } = request;
         let mut selection = Selection::new(stream_id, key)?;
         let mut from = wire::archive_page_token(&page_token)?;
         let _slot = self.downloads.enter()?;
         let (member, deadline) = (&leading.member, leading.deadline);
         selection.require(member, deadline).await?;
+        if page_token.is_empty() && !accept_incomplete {
+            selection.require_consecutive(member, deadline).await?;
+        }
         let (mut page, end) = (v1::RestoreArchiveResponse::default(), page_end(deadline));
         while let Some(archive) = selection.find(member, from, deadline).await? {
             let mut rest =
@@ -79,6 +89,9 @@ impl ArchivesService {
                     prepared.await??;
                 let mut after_new = is_in_target.iter().skip_while(|is| page.restored == 0 && **is);
                 page.out_of_order |= is_late || after_new.any(|is_in_target| *is_in_target);
+                if page.out_of_order && !accept_out_of_order {
+                    return Err(out_of_order(&target_stream_id));
+                }
                 let outcome = self
                     .importer
                     .restore_events(&leading, &target_stream_id, events, continues)
@@ -127,4 +140,11 @@ impl ArchivesService {
             }
         }
     }
+}
+
+fn out_of_order(target: &str) -> Status {
+    let message = format!(
+        "{target:?} has later events of an earlier restore; restore into a stream with a new name, or set accept_out_of_order"
+    );
+    Reason::ArchiveOutOfOrder.status(message, [("stream", target)])
 }

@@ -128,7 +128,7 @@ fn restored_elsewhere(event: &RecordedEvent) -> Status {
     let (event_id, version) = (event.event().event_id, event.version);
     let message = format!(
         "the archived version {version} is already restored into another stream, as event {event_id}; read that \
-         stream, or delete it and restore again"
+         stream, or delete it and restore into a stream with a new name"
     );
     Reason::EventIdReused.status(message, [("event_id", event_id.to_string())])
 }

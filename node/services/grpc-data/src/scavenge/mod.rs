@@ -107,6 +107,8 @@ impl ScavengeService {
         }
         let _running = self.running.enter()?;
         let after = wire::scavenge_page_token(&request)?;
+        let token = request.page_token.clone();
+        let may_keep = request.accept_kept || request.dry_run;
         let offload = leading.member.offload();
         let job = offload.run(move || wire::scavenge_job(&request)).await?;
         if let Streams::One(stream_id) = &job.streams {
@@ -123,7 +125,8 @@ impl ScavengeService {
             page.add_to(&mut tally);
             self.admission.metrics().scavenges().count(ScavengeCause::Request, &tally);
         }
-        Ok(wire::scavenge_response(page, leading.member.reader().next_position()))
+        let answer = wire::scavenge_response(page, leading.member.reader().next_position());
+        if may_keep { Ok(answer) } else { wire::require_whole_scavenge(&token, answer) }
     }
 
     async fn next_page(

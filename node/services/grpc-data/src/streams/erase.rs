@@ -1,5 +1,9 @@
-//! `Erase`: erases a key, and waits until the erasure has reached the backup locations.
+//! `Erase`: erases a key, waits until the erasure has reached the backup locations, and fails if data of the key's streams
+//! stays readable.
 
+use std::sync::Arc;
+
+use futures::FutureExt as _;
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_engine::engine::FeatureLevel;
@@ -44,14 +48,25 @@ async fn erase_here(
     let halfway = || Instant::now() + deadline.saturating_duration_since(Instant::now()) / 2;
     let (versioned_locations, other_locations) =
         wait_for_locations(node, &member, !outcome.changed, halfway()).await?;
-    let search = Search::new(&member, &service.archiver, Wanted::Readable, halfway());
+    if outcome.changed {
+        service.erasure_searches.forget(&name);
+    }
     let streams = streams_of(&name, &rules);
-    let uncovered = if is_stream || streams.len() > 1 {
-        search.run(streams).await
-    } else {
-        // The rules of the key were removed, so any stream may have used it.
-        let place = v1::DataPlace::FurtherStreams.into();
-        vec![v1::UncoveredData { place, stream_id: String::new(), unexamined: true }]
+    // Without a rule for the key, any stream may have used it.
+    let knows_streams = is_stream || streams.len() > 1;
+    let uncovered = match (request.accept_uncovered, knows_streams) {
+        (false, true) => {
+            require_covered(service, &member, &name, streams, halfway()).await?;
+            Vec::new()
+        }
+        (false, false) => return Err(unknown_streams(&name)),
+        (true, true) => {
+            Search::new(&member, &service.archiver, Wanted::Readable, halfway()).run(streams).await
+        }
+        (true, false) => {
+            let place = v1::DataPlace::FurtherStreams.into();
+            vec![v1::UncoveredData { place, stream_id: String::new(), unexamined: true }]
+        }
     };
     let is_readable = uncovered.iter().any(|data| !data.unexamined);
     let names_stream = matches!(request.target, Some(v1::erase_request::Target::StreamId(_)));
@@ -66,6 +81,75 @@ async fn erase_here(
         versioned_locations,
         restored: member.reader().restored_us() > 0 || node.store().origin().is_some(),
     })
+}
+
+/// Fails unless all data of these streams is examined by `give_up`, and none of it is readable.
+async fn require_covered(
+    service: &StreamsService,
+    member: &Arc<Member>,
+    key: &str,
+    streams: Vec<RuleTarget>,
+    give_up: Instant,
+) -> Result<(), Status> {
+    let member = Arc::clone(member);
+    let archiver = service.archiver.clone();
+    let node = service.admission.node().clone();
+    let search = async move {
+        let end = Instant::now() + limits::CONTINUED_SEARCH_TIMEOUT;
+        let search = Search::new(&member, &archiver, Wanted::Readable, end).unbounded();
+        tokio::select! {
+            biased;
+            () = node.wait_for_drain() => None,
+            found = search.run(streams) => Some(found),
+        }
+    };
+    let Some(found) = service.erasure_searches.wait(key, search.boxed(), give_up).await else {
+        let message = "the key is erased, and the search for readable data of its streams continues; repeat the \
+                       request for the result";
+        return Err(Reason::ErasureIncomplete.status(message, [("key", key)]));
+    };
+    let (unexamined, readable): (Vec<_>, Vec<_>) = found.iter().partition(|data| data.unexamined);
+    if let Some(first) = readable.first() {
+        let message = format!(
+            "the key is erased, but this data is still readable: {}; erase its other key, or delete it and the \
+             backups that have it, and repeat the request; accept_uncovered leaves it",
+            describe(&readable)
+        );
+        let values = [("key", key), ("stream", &first.stream_id)];
+        return Err(Reason::DataUncovered.status(message, values));
+    }
+    if unexamined.is_empty() {
+        return Ok(());
+    }
+    let message = format!(
+        "the key is erased, but this data cannot be examined, and may be readable: {}; repeat the request when it can \
+         be read, or set accept_uncovered",
+        describe(&unexamined)
+    );
+    Err(Reason::ErasureIncomplete.status(message, [("key", key)]))
+}
+
+fn unknown_streams(key: &str) -> Status {
+    let message = "the key is erased, but no rule names it, so its streams cannot be examined for readable data; add \
+                   its rule again, or set accept_uncovered";
+    Reason::DataUncovered.status(message, [("key", key)])
+}
+
+/// Names only the first places, because the size of a status is limited.
+fn describe(places: &[&v1::UncoveredData]) -> String {
+    const NAMED_MAX: usize = 3;
+    let named = places.iter().take(NAMED_MAX).map(|data| {
+        let place = match data.place() {
+            v1::DataPlace::Events | v1::DataPlace::Unspecified => "events of",
+            v1::DataPlace::Snapshots => "snapshots of",
+            v1::DataPlace::Archives => "archives of",
+            v1::DataPlace::Copies => "copies in",
+            v1::DataPlace::FurtherStreams => "the streams from",
+        };
+        format!("{place} {:.100}", data.stream_id)
+    });
+    let further = (places.len() > NAMED_MAX).then(|| "and more".to_owned());
+    named.chain(further).collect::<Vec<_>>().join(", ")
 }
 
 /// Waits until all backup locations have the erasures so far. Returns the versioned locations, and the others. With

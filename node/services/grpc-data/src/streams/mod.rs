@@ -5,6 +5,7 @@ mod batch;
 mod chunk;
 mod count;
 mod erase;
+mod erasure_searches;
 pub(super) mod event_form;
 mod life;
 mod look_up;
@@ -45,6 +46,7 @@ pub struct StreamsService {
     archiver: Archiver,
     watches: InFlight,
     relay: Arc<relay::Relay>,
+    erasure_searches: Arc<erasure_searches::ErasureSearches>,
 }
 
 serve!(Streams for StreamsService, data);
@@ -60,6 +62,7 @@ impl StreamsService {
             archiver,
             watches: InFlight::new("watches_max", limits::WATCHES_MAX),
             relay: Arc::default(),
+            erasure_searches: Arc::default(),
         }
     }
 }

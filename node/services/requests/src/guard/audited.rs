@@ -88,7 +88,7 @@ audited! {
     EncryptRequest { rule: as_text }
     RemoveEncryptionRuleRequest { rule: as_text }
     RenewKeyRequest { key }
-    EraseRequest { target: as_text }
+    EraseRequest { target: as_text, accept_uncovered }
     ForgetLocationRequest { url: without_credentials }
 
     CreateBackupRequest { url: without_credentials }
@@ -97,7 +97,7 @@ audited! {
     PruneBackupsRequest { url: without_credentials, keep_last, keep_within_ms, dry_run, window_ms }
     TidyBackupsRequest { url: without_credentials, cluster_id, dry_run, discard_lost_events }
     TakeOverRequest { url: without_credentials }
-    RestoreRequest { url: without_credentials, from_cluster_id, point: as_text }
+    RestoreRequest { url: without_credentials, from_cluster_id, point: as_text, accept_incomplete }
     FollowBackupsRequest { url: without_credentials, from_cluster_id }
     PromoteStandbyRequest { approve_loss, is_only_founder }
 

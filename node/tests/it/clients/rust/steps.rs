@@ -170,8 +170,13 @@ impl Steps {
                 let rule = Some(v1::EncryptionRule { streams, ..Default::default() });
                 self.client.encrypt(v1::EncryptRequest { rule }).await?;
             }
-            ["erase", "stream"] => self.say_erasure(&self.client.erase_stream(&stream_id).await?),
-            ["erase", "key"] => self.say_erasure(&self.client.erase_key(&stream_id).await?),
+            ["erase", "stream"] => self.say(self.client.erase_stream(&stream_id).await?.changed),
+            ["erase", "key"] => self.say(self.client.erase_key(&stream_id).await?.changed),
+            ["erase-uncovered"] => {
+                let target = Some(v1::erase_request::Target::StreamId(stream_id));
+                let request = v1::EraseRequest { target, accept_uncovered: true };
+                self.say(self.client.erase(request).await?.readable_events());
+            }
             ["accept"] => self.accept_unconverted = true,
             ["break-upcast"] => {
                 let transform = r#"{"data": event.data.missing}"#.to_owned();
@@ -193,11 +198,6 @@ impl Steps {
         for event in events {
             self.say(self.version_of(event));
         }
-    }
-
-    fn say_erasure(&self, answer: &v1::EraseResponse) {
-        self.say(answer.changed);
-        self.warn_if(answer.readable_events() || !answer.uncovered.is_empty(), "readable");
     }
 
     async fn append(&self, count: usize) -> Result<u64, Error> {

@@ -108,7 +108,7 @@ async fn erasure_is_completed_when_location_returns() {
     let (table, moved) = (only_table(folder.path()), node.data.with_extension("moved"));
     fs::rename(folder.path(), &moved).unwrap();
     let target = Some(v1::erase_request::Target::Key("user-1".to_owned()));
-    let answer = node.streams().erase(v1::EraseRequest { target }).await;
+    let answer = node.streams().erase(v1::EraseRequest { target, accept_uncovered: false }).await;
     assert_eq!(refusal(answer), Some(Reason::ErasureIncomplete));
     assert_only_first_user_erased(&client).await;
 

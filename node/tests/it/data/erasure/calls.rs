@@ -58,7 +58,8 @@ async fn answers_report_events_from_before_the_rule() {
     assert!(!repeated.changed && !repeated.plain_events);
     append(&client, "guest-1", vec![event("Registered", SECRET)]).await;
     assert!(client.encrypt(prefix_rule("guest-", "")).await.unwrap().plain_events);
-    assert_eq!(client.erase_stream("guest-1").await.unwrap().readable_events, Some(true));
+    let refusal = client.erase_stream("guest-1").await.unwrap_err();
+    assert_eq!(refusal.reason(), Some(Reason::DataUncovered));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

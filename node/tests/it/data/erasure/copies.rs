@@ -45,7 +45,7 @@ async fn copy_changes_nothing_until_it_takes_over() {
     let (copy, files) = (&store.nodes[0], files_in(folder.path()));
     let target = Some(v1::erase_request::Target::Key("user-1".to_owned()));
     assert_eq!(
-        refusal(copy.streams().erase(v1::EraseRequest { target }).await),
+        refusal(copy.streams().erase(v1::EraseRequest { target, accept_uncovered: false }).await),
         Some(Reason::ErasureIncomplete)
     );
     for refused in [
@@ -95,7 +95,7 @@ async fn take_over_needs_the_later_erasures() {
     let refused = reckon_fails(node, &take_over);
     assert!(refused.contains(r#"(1 in all): ["user-1"]"#), "{refused}");
     let target = Some(v1::erase_request::Target::Key("user-1".to_owned()));
-    let erased = node.streams().erase(v1::EraseRequest { target }).await;
+    let erased = node.streams().erase(v1::EraseRequest { target, accept_uncovered: false }).await;
     assert_eq!(refusal(erased), Some(Reason::ErasureIncomplete));
     reckon(node, &take_over);
     reckon(node, &["backup", "create", "--to", &url]);

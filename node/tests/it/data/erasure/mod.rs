@@ -97,3 +97,14 @@ fn any_file_contains(folder: &Path, bytes: &[u8]) -> bool {
     let mut contents = files_in(folder).into_iter().map(|path| fs::read(path).expect("a file"));
     contents.any(|content| memchr::memmem::find(&content, bytes).is_some())
 }
+
+/// Erases a key that leaves data uncovered, first with the default. Returns that data.
+async fn erase_uncovered(client: &Client, key: &str) -> Vec<v1::UncoveredData> {
+    let refusal = client.erase_key(key).await.expect_err("data is not covered");
+    assert_eq!(refusal.reason(), Some(Reason::DataUncovered), "{refusal}");
+    let target = Some(v1::erase_request::Target::Key(key.to_owned()));
+    let answer = client.erase(v1::EraseRequest { target, accept_uncovered: true }).await;
+    let answer = answer.expect("an erasure");
+    assert!(!answer.changed, "the refused call has erased the key");
+    answer.uncovered
+}

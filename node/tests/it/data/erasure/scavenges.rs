@@ -27,7 +27,11 @@ async fn erased_snapshot_permits_no_scavenge() {
     client.save_snapshot(save).await.expect("a snapshot");
     assert_eq!(removable(&client, "user-1", true).await, 1);
     let target = Some(v1::erase_request::Target::StreamId("user-1".to_owned()));
-    store.nodes[0].streams().erase(v1::EraseRequest { target }).await.expect("an erasure");
+    store.nodes[0]
+        .streams()
+        .erase(v1::EraseRequest { target, accept_uncovered: false })
+        .await
+        .expect("an erasure");
     assert_eq!(removable(&client, "user-1", true).await, 0);
 }
 
@@ -59,6 +63,7 @@ async fn missing_master_key_stops_no_scavenge() {
         streams: Some(v1::scavenge_request::Streams::StreamId("user-2".to_owned())),
         before_version: Some(100),
         ignore_subscriptions: true,
+        accept_kept: true,
         ..Default::default()
     };
     let streams: Vec<_> = client.scavenge(request).try_collect().await.expect("a scavenge");

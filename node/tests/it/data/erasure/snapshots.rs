@@ -5,7 +5,7 @@ use reckon_api::v1::snapshots_client::SnapshotsClient;
 use reckon_api::{Reason, v1};
 use reckon_testkit::reckon;
 
-use super::{SECRET, any_file_contains, prefix_rule, refusal, start_with_users};
+use super::{SECRET, any_file_contains, erase_uncovered, prefix_rule, refusal, start_with_users};
 use crate::client_calls::event;
 use crate::data::append;
 
@@ -87,7 +87,7 @@ async fn erasure_of_earlier_key_ends_snapshot() {
 
     client.erase_key("user-1").await.unwrap();
     assert!(is_loadable(&client, "cart").await);
-    client.erase_key("guest").await.unwrap();
+    erase_uncovered(&client, "guest").await;
     for (stream, expected) in [("cart", false), ("order", false), ("list", true)] {
         assert_eq!(is_loadable(&follower, stream).await, expected, "{stream}");
     }
@@ -96,7 +96,7 @@ async fn erasure_of_earlier_key_ends_snapshot() {
 
     // The files still have its data under a live key.
     client.encrypt(prefix_rule("cart", "guest")).await.unwrap();
-    let uncovered = client.erase_key("guest").await.unwrap().uncovered;
+    let uncovered = erase_uncovered(&client, "guest").await;
     assert!(uncovered.iter().any(|it| it.place() == v1::DataPlace::Snapshots), "{uncovered:?}");
 }
 
@@ -106,7 +106,7 @@ async fn fold_from_before_an_erasure_is_refused() {
     for key in ["guest", "shop", "shop"] {
         append_with_key(&client, "cart", key).await;
     }
-    client.erase_key("guest").await.unwrap();
+    erase_uncovered(&client, "guest").await;
     assert_eq!(save(&client, "cart", 1, OF_WHOLE_FOLD).await, Some(Reason::KeyErased));
 
     // A program may save a state without the erased events, and a package may continue it.

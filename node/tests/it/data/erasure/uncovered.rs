@@ -1,4 +1,4 @@
-//! A rule and an erasure name the data that they do not cover.
+//! A rule names the data that it does not cover, and an erasure fails for such data.
 
 use reckon_api::Reason;
 use reckon_api::v1::DataPlace::{self, Archives, Copies, Events, Snapshots};
@@ -6,7 +6,7 @@ use reckon_api::v1::{self, UncoveredData};
 use reckon_testkit::{reckon, reckon_fails};
 use tempfile::TempDir;
 
-use super::{prefix_rule, start_with_users};
+use super::{erase_uncovered, prefix_rule, start_with_users};
 use crate::command_table::check_commands;
 
 fn places(uncovered: &[UncoveredData]) -> Vec<(DataPlace, &str)> {
@@ -46,10 +46,12 @@ async fn plain_data_is_named_in_every_place() {
     let answer = client.encrypt(request).await.unwrap();
     assert!(answer.changed && answer.plain_events && answer.complete && !answer.replaces_key);
     reckon(&store.nodes[0], &["append", "old-1", "--type", "T"]);
-    assert_eq!(places(&client.erase_key("shared").await.unwrap().uncovered), expected);
+    assert_eq!(places(&erase_uncovered(&client, "shared").await), expected);
     let covered = client.erase_stream("user-1").await.unwrap();
-    let summed =
-        reckon(&store.nodes[0], &["aggregate", "user-1", "--sum", "n", "--output", "json"]);
+    let summed = reckon(
+        &store.nodes[0],
+        &["aggregate", "user-1", "--sum", "n", "--accept-incomplete", "--output", "json"],
+    );
     assert!(summed.contains(r#""erased_events":1"#), "{summed}");
     assert_eq!((covered.readable_events, covered.uncovered), (Some(false), Vec::new()));
 }
@@ -74,7 +76,7 @@ async fn key_without_a_rule_leaves_its_streams_unexamined() {
     reckon(&store.nodes[0], &["key", "encrypt", "--stream", "order", "--key", "shared"]);
     reckon(&store.nodes[0], &["append", "order", "--type", "T"]);
     reckon(&store.nodes[0], &["key", "remove-rule", "--stream", "order"]);
-    let uncovered = client.erase_key("shared").await.unwrap().uncovered;
+    let uncovered = erase_uncovered(&client, "shared").await;
     assert!(matches!(uncovered[..], [UncoveredData { unexamined: true, .. }]), "{uncovered:?}");
 }
 
@@ -96,8 +98,8 @@ async fn copies_and_other_keys_are_examined() {
             ("append user-2 --type T --data 1", ""),
         ],
     );
-    assert_eq!(places(&client.erase_key("user-1").await.unwrap().uncovered), [(Snapshots, "old")]);
-    assert_eq!(places(&client.erase_key("user-2").await.unwrap().uncovered), [(Events, "user-2")]);
+    assert_eq!(places(&erase_uncovered(&client, "user-1").await), [(Snapshots, "old")]);
+    assert_eq!(places(&erase_uncovered(&client, "user-2").await), [(Events, "user-2")]);
     check_commands(
         node,
         &[
@@ -107,7 +109,7 @@ async fn copies_and_other_keys_are_examined() {
             ("snapshot save acme-1 --version 0 --data 1", ""),
         ],
     );
-    assert_eq!(places(&client.erase_key("acme").await.unwrap().uncovered), [(Snapshots, "acme-1")]);
+    assert_eq!(places(&erase_uncovered(&client, "acme").await), [(Snapshots, "acme-1")]);
     assert!(reckon(node, &["snapshot", "list", "user-1"]).contains("erased"));
     check_commands(
         node,
@@ -118,4 +120,42 @@ async fn copies_and_other_keys_are_examined() {
             ("key encrypt --prefix none- --key two", "keeps the key `one`"),
         ],
     );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erasure_succeeds_once_plain_events_are_removed() {
+    let (store, _client) = start_with_users(1, &[]).await;
+    check_commands(
+        &store.nodes[0],
+        &[
+            ("subscription create mail --stream guest", ""),
+            ("append guest --type T --data 1", ""),
+            ("key encrypt --stream guest", "not encrypted"),
+            ("append guest --type T --data 2", ""),
+            ("erase --stream guest --yes", "error: still readable: events of guest"),
+            ("erase --stream guest --yes --accept-uncovered", "still readable"),
+            ("stream truncate guest --before 1", ""),
+            ("erase --stream guest --yes", "error: still readable: events of guest"),
+            ("stream truncate guest --before 1 --ignore-subscriptions", ""),
+            ("erase --stream guest --yes", ""),
+        ],
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erasure_examines_every_stream_of_a_key() {
+    let (store, client) = start_with_users(1, &[]).await;
+    let node = &store.nodes[0];
+    reckon(node, &["append", "shop-last", "--type", "T", "--data", "1"]);
+    client.encrypt(prefix_rule("shop-", "shop")).await.unwrap();
+    // More than a page of streams precedes the plain one.
+    let names: Vec<_> = (0..1_100).map(|number| format!("shop-{number}")).collect();
+    for names in names.chunks(100) {
+        let names: Vec<_> = names.iter().map(String::as_str).collect();
+        crate::client_calls::append(&client, &names).await;
+    }
+    let refusal = client.erase_key("shop").await.unwrap_err();
+    assert_eq!(refusal.value("stream"), Some("shop-last"), "{refusal}");
+    reckon(node, &["stream", "delete", "shop-last", "--ignore-subscriptions"]);
+    client.erase_key("shop").await.unwrap();
 }

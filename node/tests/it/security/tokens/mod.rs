@@ -69,7 +69,7 @@ fn by_id(token: &str) -> v1::RevocationTarget {
 
 async fn revoke(store: &SecureStore, index: usize, target: v1::RevocationTarget) -> v1::Revocation {
     let request =
-        v1::RevokeRequest { target: Some(target), reason: "lost".to_owned(), expiry_us: None };
+        v1::RevokeRequest { target: Some(target), reason: "lost".to_owned(), ..Default::default() };
     let request = with_token(request, &store.token(ADMIN));
     let answer = SecurityClient::new(store.channel(index)).revoke(request).await;
     answer.unwrap().into_inner().revocation.unwrap()

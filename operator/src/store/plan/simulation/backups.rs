@@ -41,6 +41,7 @@ pub(super) fn restore_from() -> RestoreFrom {
         position: None,
         time: None,
         backup_id: None,
+        accept_incomplete: None,
         credentials: None,
         volume: None,
     }

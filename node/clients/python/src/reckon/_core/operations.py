@@ -192,7 +192,9 @@ class Operations(SubscriptionOperations):
             raise invalid("snapshot_schema_version", f"is {snapshot_schema_version}, but needs from_snapshot")
         stream = check_text("stream", stream)
         allowed = allow_removed or allow_incomplete, allow_erased or allow_incomplete
-        decider = Decider(self._caller, self._recent, stream, initial, evolve, decide, upcast, accept_unconverted, *allowed)
+        decider = Decider(
+            self._caller, self._recent, stream, initial, evolve, decide, upcast, accept_unconverted, *allowed
+        )
         snapshots = None
         if from_snapshot:
             snapshots = DecisionSnapshots(
@@ -223,7 +225,18 @@ class Operations(SubscriptionOperations):
         """
         stream = check_text("stream", stream)
         allowed = allow_removed or allow_incomplete, allow_erased or allow_incomplete
-        decider = Decider(self._caller, self._recent, stream, initial, evolve, decide, upcast, accept_unconverted, *allowed, refuse_doubt)
+        decider = Decider(
+            self._caller,
+            self._recent,
+            stream,
+            initial,
+            evolve,
+            decide,
+            upcast,
+            accept_unconverted,
+            *allowed,
+            refuse_doubt,
+        )
         return await decider.run(lambda: decider.load_query(query), attempts)
 
     async def save_snapshot(
@@ -303,13 +316,17 @@ class Operations(SubscriptionOperations):
         request = TruncateRequest(stream_id=check_text("stream", stream), before_version=check_number("before", before))
         return await self.call(request, TruncateResponse)
 
-    async def erase_stream(self, stream: Text) -> EraseResponse:
-        """Erases the encryption key of a stream. Data that may stay readable is in the result, and is logged."""
-        return await self._erase(EraseRequest(stream_id=check_text("stream", stream)))
+    async def erase_stream(self, stream: Text, *, accept_uncovered: bool = False) -> EraseResponse:
+        """Erases the encryption key of a stream, and then fails with `DATA_UNCOVERED` if other data of it is readable.
 
-    async def erase_key(self, key: Text) -> EraseResponse:
+        With `accept_uncovered`, the result names that data instead.
+        """
+        request = EraseRequest(stream_id=check_text("stream", stream), accept_uncovered=accept_uncovered)
+        return await self._erase(request)
+
+    async def erase_key(self, key: Text, *, accept_uncovered: bool = False) -> EraseResponse:
         """Like `erase_stream`, for a key that streams can share."""
-        return await self._erase(EraseRequest(key=check_text("key", key)))
+        return await self._erase(EraseRequest(key=check_text("key", key), accept_uncovered=accept_uncovered))
 
     async def call[M: Message](self, request: Message, response: type[M]) -> M:
         """Calls the unary method that takes this message of `reckon.v1`. The request must be safe to send twice."""
@@ -317,9 +334,9 @@ class Operations(SubscriptionOperations):
 
     async def _erase(self, request: EraseRequest) -> EraseResponse:
         answer = await self.call(request, EraseResponse)
-        if answer.readable_events or answer.uncovered or answer.versioned_locations or answer.restored:
+        if answer.versioned_locations or answer.restored:
             log.warning(
-                "data may stay readable after the erasure of %s; the result says where",
+                "backups may keep the key %s after its erasure; the result says where",
                 request.key or request.stream_id,
             )
         return answer

@@ -153,7 +153,13 @@ class SubscriptionOperations:
         check_handler(handler)
         check_number("concurrency", concurrency, 1, limits.CONCURRENCY_MAX)
         handling = Handling(concurrency, 1, check_seconds("extend_for", extend_for))
-        request = OpenConsumer(subscription=_refer(subscription), consumer=name, pull=True, upcast=upcast, accept_unconverted=accept_unconverted)
+        request = OpenConsumer(
+            subscription=_refer(subscription),
+            consumer=name,
+            pull=True,
+            upcast=upcast,
+            accept_unconverted=accept_unconverted,
+        )
         await Consumer(self._caller, request, lambda batch: handler(batch[0]), handling, until_caught_up, stop).run()
 
     async def consume_batches(
@@ -173,7 +179,13 @@ class SubscriptionOperations:
         check_handler(handler)
         check_number("max_events", max_events, 1, limits.CONCURRENCY_MAX)
         handling = Handling(1, max_events, check_seconds("extend_for", extend_for))
-        request = OpenConsumer(subscription=_refer(subscription), consumer=name, pull=True, upcast=upcast, accept_unconverted=accept_unconverted)
+        request = OpenConsumer(
+            subscription=_refer(subscription),
+            consumer=name,
+            pull=True,
+            upcast=upcast,
+            accept_unconverted=accept_unconverted,
+        )
         await Consumer(self._caller, request, handler, handling, until_caught_up, stop).run()
 
     def changes(

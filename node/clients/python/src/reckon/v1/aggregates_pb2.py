@@ -28,7 +28,7 @@ from reckon.v1 import rights_pb2 as reckon_dot_v1_dot_rights__pb2
 from reckon.v1 import streams_pb2 as reckon_dot_v1_dot_streams__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1areckon/v1/aggregates.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\"\x92\x02\n\x0e\x45ventSelection\x12,\n\x06stream\x18\x01 \x01(\x0b\x32\x1a.reckon.v1.StreamSelectionH\x00\x12(\n\x03\x61ll\x18\x02 \x01(\x0b\x32\x19.reckon.v1.StoreSelectionH\x00\x12\x15\n\x08since_us\x18\x03 \x01(\x04H\x01\x88\x01\x01\x12\x15\n\x08until_us\x18\x04 \x01(\x04H\x02\x88\x01\x01\x12+\n\x0b\x63onsistency\x18\x05 \x01(\x0b\x32\x16.reckon.v1.Consistency\x12\x0e\n\x06upcast\x18\x06 \x01(\x08\x12\x19\n\x11\x61\x63\x63\x65pt_incomplete\x18\n \x01(\x08\x42\x08\n\x06sourceB\x0b\n\t_since_usB\x0b\n\t_until_us\"x\n\x0fStreamSelection\x12\x11\n\tstream_id\x18\x01 \x01(\t\x12\x19\n\x0c\x66rom_version\x18\x02 \x01(\x04H\x00\x88\x01\x01\x12\x17\n\nto_version\x18\x03 \x01(\x04H\x01\x88\x01\x01\x42\x0f\n\r_from_versionB\r\n\x0b_to_version\"\xa3\x01\n\x0eStoreSelection\x12\x1a\n\rfrom_position\x18\x01 \x01(\x04H\x00\x88\x01\x01\x12\x18\n\x0bto_position\x18\x02 \x01(\x04H\x01\x88\x01\x01\x12!\n\x06\x66ilter\x18\x03 \x01(\x0b\x32\x11.reckon.v1.Filter\x12\x16\n\x0einclude_system\x18\x04 \x01(\x08\x42\x10\n\x0e_from_positionB\x0e\n\x0c_to_position\"\xaa\x03\n\rCoveredEvents\x12\x0e\n\x06\x65vents\x18\x01 \x01(\x04\x12(\n\x05\x66irst\x18\x02 \x01(\x0b\x32\x19.reckon.v1.EventReference\x12\'\n\x04last\x18\x03 \x01(\x0b\x32\x19.reckon.v1.EventReference\x12\x15\n\rnext_position\x18\x04 \x01(\x04\x12)\n\x07removed\x18\x06 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents\x12\x1d\n\x10snapshot_version\x18\x05 \x01(\x04H\x00\x88\x01\x01\x12\x32\n\x0f\x66ilter_failures\x18\x14 \x01(\x0b\x32\x19.reckon.v1.FilterFailures\x12\x32\n\x0fupcast_failures\x18\x15 \x01(\x0b\x32\x19.reckon.v1.UpcastFailures\x12\x15\n\rerased_events\x18\x16 \x01(\x04\x12\r\n\x05\x64oubt\x18\x17 \x01(\x08\x12\x17\n\x0fsnapshot_notice\x18\x18 \x01(\t\x12\x19\n\x11snapshot_metadata\x18\x19 \x01(\tB\x13\n\x11_snapshot_version\"M\n\x0eUpcastFailures\x12\x0e\n\x06\x65vents\x18\x01 \x01(\x04\x12\x16\n\x0e\x66irst_position\x18\x02 \x01(\x04\x12\x13\n\x0b\x66irst_error\x18\x03 \x01(\t\"~\n\x0e\x45ventReference\x12\x10\n\x08\x65vent_id\x18\x01 \x01(\t\x12\x11\n\tstream_id\x18\x02 \x01(\t\x12\x0f\n\x07version\x18\x03 \x01(\x04\x12\x10\n\x08position\x18\x04 \x01(\x04\x12\x12\n\nevent_type\x18\x05 \x01(\t\x12\x10\n\x08\x65poch_us\x18\x06 \x01(\x04\"\xe6\x01\n\x10\x41ggregateRequest\x12)\n\x06\x65vents\x18\x01 \x01(\x0b\x32\x19.reckon.v1.EventSelection\x12\'\n\tdirection\x18\x02 \x01(\x0e\x32\x14.reckon.v1.Direction\x12\x15\n\rinitial_state\x18\x03 \x01(\x0c\x12\x0e\n\x06tagged\x18\x04 \x01(\x08\x12\x15\n\rfrom_snapshot\x18\x05 \x01(\x08\x12$\n\x17snapshot_schema_version\x18\x06 \x01(\rH\x00\x88\x01\x01\x42\x1a\n\x18_snapshot_schema_version\"M\n\x11\x41ggregateResponse\x12\r\n\x05state\x18\x01 \x01(\x0c\x12)\n\x07\x63overed\x18\x02 \x01(\x0b\x32\x18.reckon.v1.CoveredEvents\"F\n\nSumRequest\x12)\n\x06\x65vents\x18\x01 \x01(\x0b\x32\x19.reckon.v1.EventSelection\x12\r\n\x05\x66ield\x18\x02 \x01(\t\"V\n\x0bSumResponse\x12\x0b\n\x03sum\x18\x01 \x01(\t\x12\x0f\n\x07numbers\x18\x02 \x01(\x04\x12)\n\x07\x63overed\x18\x03 \x01(\x0b\x32\x18.reckon.v1.CoveredEvents\">\n\x11StatisticsRequest\x12)\n\x06\x65vents\x18\x01 \x01(\x0b\x32\x19.reckon.v1.EventSelection\"\xe2\x02\n\x12StatisticsResponse\x12)\n\x07\x63overed\x18\x01 \x01(\x0b\x32\x18.reckon.v1.CoveredEvents\x12\x37\n\x05types\x18\x02 \x03(\x0b\x32(.reckon.v1.StatisticsResponse.TypesEntry\x12\x17\n\x0ftypes_truncated\x18\x03 \x01(\x08\x12\x39\n\x06\x66ields\x18\x04 \x03(\x0b\x32).reckon.v1.StatisticsResponse.FieldsEntry\x12\x18\n\x10\x66ields_truncated\x18\x05 \x01(\x08\x12\x1d\n\x15\x65vents_without_object\x18\x06 \x01(\x04\x1a,\n\nTypesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\x1a-\n\x0b\x46ieldsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\"S\n\x10ListTypesRequest\x12\x12\n\npage_token\x18\x01 \x01(\t\x12+\n\x0b\x63onsistency\x18\x02 \x01(\x0b\x32\x16.reckon.v1.Consistency\";\n\x11ListTypesResponse\x12\r\n\x05types\x18\x01 \x03(\t\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t2\xe1\x02\n\nAggregates\x12W\n\tAggregate\x12\x1b.reckon.v1.AggregateRequest\x1a\x1c.reckon.v1.AggregateResponse\"\x0f\xb2\x85\x1c\x0bstream/read\x12\x45\n\x03Sum\x12\x15.reckon.v1.SumRequest\x1a\x16.reckon.v1.SumResponse\"\x0f\xb2\x85\x1c\x0bstream/read\x12Z\n\nStatistics\x12\x1c.reckon.v1.StatisticsRequest\x1a\x1d.reckon.v1.StatisticsResponse\"\x0f\xb2\x85\x1c\x0bstream/read\x12W\n\tListTypes\x12\x1b.reckon.v1.ListTypesRequest\x1a\x1c.reckon.v1.ListTypesResponse\"\x0f\xb2\x85\x1c\x0bstream/readBA\n\rdev.reckon.v1B\x0f\x41ggregatesProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x1areckon/v1/aggregates.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/streams.proto\"\xae\x02\n\x0e\x45ventSelection\x12,\n\x06stream\x18\x01 \x01(\x0b\x32\x1a.reckon.v1.StreamSelectionH\x00\x12(\n\x03\x61ll\x18\x02 \x01(\x0b\x32\x19.reckon.v1.StoreSelectionH\x00\x12\x15\n\x08since_us\x18\x03 \x01(\x04H\x01\x88\x01\x01\x12\x15\n\x08until_us\x18\x04 \x01(\x04H\x02\x88\x01\x01\x12+\n\x0b\x63onsistency\x18\x05 \x01(\x0b\x32\x16.reckon.v1.Consistency\x12\x0e\n\x06upcast\x18\x06 \x01(\x08\x12\x19\n\x11\x61\x63\x63\x65pt_incomplete\x18\n \x01(\x08\x12\x1a\n\x12\x61\x63\x63\x65pt_unconverted\x18\x0f \x01(\x08\x42\x08\n\x06sourceB\x0b\n\t_since_usB\x0b\n\t_until_us\"x\n\x0fStreamSelection\x12\x11\n\tstream_id\x18\x01 \x01(\t\x12\x19\n\x0c\x66rom_version\x18\x02 \x01(\x04H\x00\x88\x01\x01\x12\x17\n\nto_version\x18\x03 \x01(\x04H\x01\x88\x01\x01\x42\x0f\n\r_from_versionB\r\n\x0b_to_version\"\xa3\x01\n\x0eStoreSelection\x12\x1a\n\rfrom_position\x18\x01 \x01(\x04H\x00\x88\x01\x01\x12\x18\n\x0bto_position\x18\x02 \x01(\x04H\x01\x88\x01\x01\x12!\n\x06\x66ilter\x18\x03 \x01(\x0b\x32\x11.reckon.v1.Filter\x12\x16\n\x0einclude_system\x18\x04 \x01(\x08\x42\x10\n\x0e_from_positionB\x0e\n\x0c_to_position\"\xaa\x03\n\rCoveredEvents\x12\x0e\n\x06\x65vents\x18\x01 \x01(\x04\x12(\n\x05\x66irst\x18\x02 \x01(\x0b\x32\x19.reckon.v1.EventReference\x12\'\n\x04last\x18\x03 \x01(\x0b\x32\x19.reckon.v1.EventReference\x12\x15\n\rnext_position\x18\x04 \x01(\x04\x12)\n\x07removed\x18\x06 \x01(\x0b\x32\x18.reckon.v1.RemovedEvents\x12\x1d\n\x10snapshot_version\x18\x05 \x01(\x04H\x00\x88\x01\x01\x12\x32\n\x0f\x66ilter_failures\x18\x14 \x01(\x0b\x32\x19.reckon.v1.FilterFailures\x12\x32\n\x0fupcast_failures\x18\x15 \x01(\x0b\x32\x19.reckon.v1.UpcastFailures\x12\x15\n\rerased_events\x18\x16 \x01(\x04\x12\r\n\x05\x64oubt\x18\x17 \x01(\x08\x12\x17\n\x0fsnapshot_notice\x18\x18 \x01(\t\x12\x19\n\x11snapshot_metadata\x18\x19 \x01(\tB\x13\n\x11_snapshot_version\"M\n\x0eUpcastFailures\x12\x0e\n\x06\x65vents\x18\x01 \x01(\x04\x12\x16\n\x0e\x66irst_position\x18\x02 \x01(\x04\x12\x13\n\x0b\x66irst_error\x18\x03 \x01(\t\"~\n\x0e\x45ventReference\x12\x10\n\x08\x65vent_id\x18\x01 \x01(\t\x12\x11\n\tstream_id\x18\x02 \x01(\t\x12\x0f\n\x07version\x18\x03 \x01(\x04\x12\x10\n\x08position\x18\x04 \x01(\x04\x12\x12\n\nevent_type\x18\x05 \x01(\t\x12\x10\n\x08\x65poch_us\x18\x06 \x01(\x04\"\xe6\x01\n\x10\x41ggregateRequest\x12)\n\x06\x65vents\x18\x01 \x01(\x0b\x32\x19.reckon.v1.EventSelection\x12\'\n\tdirection\x18\x02 \x01(\x0e\x32\x14.reckon.v1.Direction\x12\x15\n\rinitial_state\x18\x03 \x01(\x0c\x12\x0e\n\x06tagged\x18\x04 \x01(\x08\x12\x15\n\rfrom_snapshot\x18\x05 \x01(\x08\x12$\n\x17snapshot_schema_version\x18\x06 \x01(\rH\x00\x88\x01\x01\x42\x1a\n\x18_snapshot_schema_version\"M\n\x11\x41ggregateResponse\x12\r\n\x05state\x18\x01 \x01(\x0c\x12)\n\x07\x63overed\x18\x02 \x01(\x0b\x32\x18.reckon.v1.CoveredEvents\"F\n\nSumRequest\x12)\n\x06\x65vents\x18\x01 \x01(\x0b\x32\x19.reckon.v1.EventSelection\x12\r\n\x05\x66ield\x18\x02 \x01(\t\"V\n\x0bSumResponse\x12\x0b\n\x03sum\x18\x01 \x01(\t\x12\x0f\n\x07numbers\x18\x02 \x01(\x04\x12)\n\x07\x63overed\x18\x03 \x01(\x0b\x32\x18.reckon.v1.CoveredEvents\">\n\x11StatisticsRequest\x12)\n\x06\x65vents\x18\x01 \x01(\x0b\x32\x19.reckon.v1.EventSelection\"\xe2\x02\n\x12StatisticsResponse\x12)\n\x07\x63overed\x18\x01 \x01(\x0b\x32\x18.reckon.v1.CoveredEvents\x12\x37\n\x05types\x18\x02 \x03(\x0b\x32(.reckon.v1.StatisticsResponse.TypesEntry\x12\x17\n\x0ftypes_truncated\x18\x03 \x01(\x08\x12\x39\n\x06\x66ields\x18\x04 \x03(\x0b\x32).reckon.v1.StatisticsResponse.FieldsEntry\x12\x18\n\x10\x66ields_truncated\x18\x05 \x01(\x08\x12\x1d\n\x15\x65vents_without_object\x18\x06 \x01(\x04\x1a,\n\nTypesEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\x1a-\n\x0b\x46ieldsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\x04:\x02\x38\x01\"S\n\x10ListTypesRequest\x12\x12\n\npage_token\x18\x01 \x01(\t\x12+\n\x0b\x63onsistency\x18\x02 \x01(\x0b\x32\x16.reckon.v1.Consistency\";\n\x11ListTypesResponse\x12\r\n\x05types\x18\x01 \x03(\t\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t2\xe1\x02\n\nAggregates\x12W\n\tAggregate\x12\x1b.reckon.v1.AggregateRequest\x1a\x1c.reckon.v1.AggregateResponse\"\x0f\xb2\x85\x1c\x0bstream/read\x12\x45\n\x03Sum\x12\x15.reckon.v1.SumRequest\x1a\x16.reckon.v1.SumResponse\"\x0f\xb2\x85\x1c\x0bstream/read\x12Z\n\nStatistics\x12\x1c.reckon.v1.StatisticsRequest\x1a\x1d.reckon.v1.StatisticsResponse\"\x0f\xb2\x85\x1c\x0bstream/read\x12W\n\tListTypes\x12\x1b.reckon.v1.ListTypesRequest\x1a\x1c.reckon.v1.ListTypesResponse\"\x0f\xb2\x85\x1c\x0bstream/readBA\n\rdev.reckon.v1B\x0f\x41ggregatesProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -49,37 +49,37 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_AGGREGATES'].methods_by_name['ListTypes']._loaded_options = None
   _globals['_AGGREGATES'].methods_by_name['ListTypes']._serialized_options = b'\262\205\034\013stream/read'
   _globals['_EVENTSELECTION']._serialized_start=138
-  _globals['_EVENTSELECTION']._serialized_end=412
-  _globals['_STREAMSELECTION']._serialized_start=414
-  _globals['_STREAMSELECTION']._serialized_end=534
-  _globals['_STORESELECTION']._serialized_start=537
-  _globals['_STORESELECTION']._serialized_end=700
-  _globals['_COVEREDEVENTS']._serialized_start=703
-  _globals['_COVEREDEVENTS']._serialized_end=1129
-  _globals['_UPCASTFAILURES']._serialized_start=1131
-  _globals['_UPCASTFAILURES']._serialized_end=1208
-  _globals['_EVENTREFERENCE']._serialized_start=1210
-  _globals['_EVENTREFERENCE']._serialized_end=1336
-  _globals['_AGGREGATEREQUEST']._serialized_start=1339
-  _globals['_AGGREGATEREQUEST']._serialized_end=1569
-  _globals['_AGGREGATERESPONSE']._serialized_start=1571
-  _globals['_AGGREGATERESPONSE']._serialized_end=1648
-  _globals['_SUMREQUEST']._serialized_start=1650
-  _globals['_SUMREQUEST']._serialized_end=1720
-  _globals['_SUMRESPONSE']._serialized_start=1722
-  _globals['_SUMRESPONSE']._serialized_end=1808
-  _globals['_STATISTICSREQUEST']._serialized_start=1810
-  _globals['_STATISTICSREQUEST']._serialized_end=1872
-  _globals['_STATISTICSRESPONSE']._serialized_start=1875
-  _globals['_STATISTICSRESPONSE']._serialized_end=2229
-  _globals['_STATISTICSRESPONSE_TYPESENTRY']._serialized_start=2138
-  _globals['_STATISTICSRESPONSE_TYPESENTRY']._serialized_end=2182
-  _globals['_STATISTICSRESPONSE_FIELDSENTRY']._serialized_start=2184
-  _globals['_STATISTICSRESPONSE_FIELDSENTRY']._serialized_end=2229
-  _globals['_LISTTYPESREQUEST']._serialized_start=2231
-  _globals['_LISTTYPESREQUEST']._serialized_end=2314
-  _globals['_LISTTYPESRESPONSE']._serialized_start=2316
-  _globals['_LISTTYPESRESPONSE']._serialized_end=2375
-  _globals['_AGGREGATES']._serialized_start=2378
-  _globals['_AGGREGATES']._serialized_end=2731
+  _globals['_EVENTSELECTION']._serialized_end=440
+  _globals['_STREAMSELECTION']._serialized_start=442
+  _globals['_STREAMSELECTION']._serialized_end=562
+  _globals['_STORESELECTION']._serialized_start=565
+  _globals['_STORESELECTION']._serialized_end=728
+  _globals['_COVEREDEVENTS']._serialized_start=731
+  _globals['_COVEREDEVENTS']._serialized_end=1157
+  _globals['_UPCASTFAILURES']._serialized_start=1159
+  _globals['_UPCASTFAILURES']._serialized_end=1236
+  _globals['_EVENTREFERENCE']._serialized_start=1238
+  _globals['_EVENTREFERENCE']._serialized_end=1364
+  _globals['_AGGREGATEREQUEST']._serialized_start=1367
+  _globals['_AGGREGATEREQUEST']._serialized_end=1597
+  _globals['_AGGREGATERESPONSE']._serialized_start=1599
+  _globals['_AGGREGATERESPONSE']._serialized_end=1676
+  _globals['_SUMREQUEST']._serialized_start=1678
+  _globals['_SUMREQUEST']._serialized_end=1748
+  _globals['_SUMRESPONSE']._serialized_start=1750
+  _globals['_SUMRESPONSE']._serialized_end=1836
+  _globals['_STATISTICSREQUEST']._serialized_start=1838
+  _globals['_STATISTICSREQUEST']._serialized_end=1900
+  _globals['_STATISTICSRESPONSE']._serialized_start=1903
+  _globals['_STATISTICSRESPONSE']._serialized_end=2257
+  _globals['_STATISTICSRESPONSE_TYPESENTRY']._serialized_start=2166
+  _globals['_STATISTICSRESPONSE_TYPESENTRY']._serialized_end=2210
+  _globals['_STATISTICSRESPONSE_FIELDSENTRY']._serialized_start=2212
+  _globals['_STATISTICSRESPONSE_FIELDSENTRY']._serialized_end=2257
+  _globals['_LISTTYPESREQUEST']._serialized_start=2259
+  _globals['_LISTTYPESREQUEST']._serialized_end=2342
+  _globals['_LISTTYPESRESPONSE']._serialized_start=2344
+  _globals['_LISTTYPESRESPONSE']._serialized_end=2403
+  _globals['_AGGREGATES']._serialized_start=2406
+  _globals['_AGGREGATES']._serialized_end=2759
 # @@protoc_insertion_point(module_scope)

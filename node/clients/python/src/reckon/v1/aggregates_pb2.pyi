@@ -11,7 +11,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class EventSelection(_message.Message):
-    __slots__ = ("stream", "all", "since_us", "until_us", "consistency", "upcast", "accept_incomplete")
+    __slots__ = ("stream", "all", "since_us", "until_us", "consistency", "upcast", "accept_incomplete", "accept_unconverted")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     ALL_FIELD_NUMBER: _ClassVar[int]
     SINCE_US_FIELD_NUMBER: _ClassVar[int]
@@ -19,6 +19,7 @@ class EventSelection(_message.Message):
     CONSISTENCY_FIELD_NUMBER: _ClassVar[int]
     UPCAST_FIELD_NUMBER: _ClassVar[int]
     ACCEPT_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_UNCONVERTED_FIELD_NUMBER: _ClassVar[int]
     stream: StreamSelection
     all: StoreSelection
     since_us: int
@@ -26,7 +27,8 @@ class EventSelection(_message.Message):
     consistency: _streams_pb2.Consistency
     upcast: bool
     accept_incomplete: bool
-    def __init__(self, stream: _Optional[_Union[StreamSelection, _Mapping]] = ..., all: _Optional[_Union[StoreSelection, _Mapping]] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ..., upcast: _Optional[bool] = ..., accept_incomplete: _Optional[bool] = ...) -> None: ...
+    accept_unconverted: bool
+    def __init__(self, stream: _Optional[_Union[StreamSelection, _Mapping]] = ..., all: _Optional[_Union[StoreSelection, _Mapping]] = ..., since_us: _Optional[int] = ..., until_us: _Optional[int] = ..., consistency: _Optional[_Union[_streams_pb2.Consistency, _Mapping]] = ..., upcast: _Optional[bool] = ..., accept_incomplete: _Optional[bool] = ..., accept_unconverted: _Optional[bool] = ...) -> None: ...
 
 class StreamSelection(_message.Message):
     __slots__ = ("stream_id", "from_version", "to_version")

@@ -29,7 +29,7 @@ class AggregatesStub:
     """Aggregates the JSON data of events in the store, so that clients do not have to read the events. Any node accepts
     every call. Numbers are added exactly: the whole part has up to 128 bits, and there are up to 38 decimals. If an event
     cannot be aggregated, the refusal has the reason NOT_AGGREGATABLE and names the event. An event without data has no
-    fields. Erased events are skipped.
+    fields.
     """
 
     def __init__(self, channel):
@@ -64,7 +64,7 @@ class AggregatesServicer:
     """Aggregates the JSON data of events in the store, so that clients do not have to read the events. Any node accepts
     every call. Numbers are added exactly: the whole part has up to 128 bits, and there are up to 38 decimals. If an event
     cannot be aggregated, the refusal has the reason NOT_AGGREGATABLE and names the event. An event without data has no
-    fields. Erased events are skipped.
+    fields.
     """
 
     def Aggregate(self, request, context):
@@ -133,7 +133,7 @@ class Aggregates:
     """Aggregates the JSON data of events in the store, so that clients do not have to read the events. Any node accepts
     every call. Numbers are added exactly: the whole part has up to 128 bits, and there are up to 38 decimals. If an event
     cannot be aggregated, the refusal has the reason NOT_AGGREGATABLE and names the event. An event without data has no
-    fields. Erased events are skipped.
+    fields.
     """
 
     @staticmethod

@@ -119,16 +119,20 @@ class DeleteArchivesResponse(_message.Message):
     def __init__(self, archives: _Optional[_Iterable[_Union[Archive, _Mapping]]] = ..., has_more: _Optional[bool] = ..., notices: _Optional[_Iterable[str]] = ...) -> None: ...
 
 class RestoreArchiveRequest(_message.Message):
-    __slots__ = ("stream_id", "key", "target_stream_id", "page_token")
+    __slots__ = ("stream_id", "key", "target_stream_id", "page_token", "accept_incomplete", "accept_out_of_order")
     STREAM_ID_FIELD_NUMBER: _ClassVar[int]
     KEY_FIELD_NUMBER: _ClassVar[int]
     TARGET_STREAM_ID_FIELD_NUMBER: _ClassVar[int]
     PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_OUT_OF_ORDER_FIELD_NUMBER: _ClassVar[int]
     stream_id: str
     key: str
     target_stream_id: str
     page_token: str
-    def __init__(self, stream_id: _Optional[str] = ..., key: _Optional[str] = ..., target_stream_id: _Optional[str] = ..., page_token: _Optional[str] = ...) -> None: ...
+    accept_incomplete: bool
+    accept_out_of_order: bool
+    def __init__(self, stream_id: _Optional[str] = ..., key: _Optional[str] = ..., target_stream_id: _Optional[str] = ..., page_token: _Optional[str] = ..., accept_incomplete: _Optional[bool] = ..., accept_out_of_order: _Optional[bool] = ...) -> None: ...
 
 class RestoreArchiveResponse(_message.Message):
     __slots__ = ("restored", "skipped", "renamed", "out_of_order", "erased", "next_page_token")

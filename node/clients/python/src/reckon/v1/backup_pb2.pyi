@@ -19,12 +19,14 @@ VERIFICATION_CONTENTS: Verification
 VERIFICATION_SIZES: Verification
 
 class CreateBackupRequest(_message.Message):
-    __slots__ = ("url", "verification")
+    __slots__ = ("url", "verification", "accept_replaced")
     URL_FIELD_NUMBER: _ClassVar[int]
     VERIFICATION_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_REPLACED_FIELD_NUMBER: _ClassVar[int]
     url: str
     verification: Verification
-    def __init__(self, url: _Optional[str] = ..., verification: _Optional[_Union[Verification, str]] = ...) -> None: ...
+    accept_replaced: bool
+    def __init__(self, url: _Optional[str] = ..., verification: _Optional[_Union[Verification, str]] = ..., accept_replaced: _Optional[bool] = ...) -> None: ...
 
 class CreateBackupResponse(_message.Message):
     __slots__ = ("progress", "created")
@@ -127,12 +129,14 @@ class PointGap(_message.Message):
     def __init__(self, from_position: _Optional[int] = ..., to_position: _Optional[int] = ..., from_us: _Optional[int] = ..., to_us: _Optional[int] = ...) -> None: ...
 
 class ListBackupsRequest(_message.Message):
-    __slots__ = ("url", "cluster_id")
+    __slots__ = ("url", "cluster_id", "accept_replaced")
     URL_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_REPLACED_FIELD_NUMBER: _ClassVar[int]
     url: str
     cluster_id: str
-    def __init__(self, url: _Optional[str] = ..., cluster_id: _Optional[str] = ...) -> None: ...
+    accept_replaced: bool
+    def __init__(self, url: _Optional[str] = ..., cluster_id: _Optional[str] = ..., accept_replaced: _Optional[bool] = ...) -> None: ...
 
 class ListBackupsResponse(_message.Message):
     __slots__ = ("backups", "unreadable", "cluster_id", "successor")
@@ -154,16 +158,18 @@ class ListBackupsResponse(_message.Message):
     def __init__(self, backups: _Optional[_Iterable[_Union[Backup, _Mapping]]] = ..., unreadable: _Optional[_Mapping[str, str]] = ..., cluster_id: _Optional[str] = ..., successor: _Optional[str] = ...) -> None: ...
 
 class VerifyBackupRequest(_message.Message):
-    __slots__ = ("url", "cluster_id", "backup_id", "verification")
+    __slots__ = ("url", "cluster_id", "backup_id", "verification", "accept_replaced")
     URL_FIELD_NUMBER: _ClassVar[int]
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     BACKUP_ID_FIELD_NUMBER: _ClassVar[int]
     VERIFICATION_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_REPLACED_FIELD_NUMBER: _ClassVar[int]
     url: str
     cluster_id: str
     backup_id: str
     verification: Verification
-    def __init__(self, url: _Optional[str] = ..., cluster_id: _Optional[str] = ..., backup_id: _Optional[str] = ..., verification: _Optional[_Union[Verification, str]] = ...) -> None: ...
+    accept_replaced: bool
+    def __init__(self, url: _Optional[str] = ..., cluster_id: _Optional[str] = ..., backup_id: _Optional[str] = ..., verification: _Optional[_Union[Verification, str]] = ..., accept_replaced: _Optional[bool] = ...) -> None: ...
 
 class VerifyBackupResponse(_message.Message):
     __slots__ = ("progress", "verified")
@@ -190,18 +196,20 @@ class DeleteBackupResponse(_message.Message):
     def __init__(self, removed_files: _Optional[int] = ..., removed_bytes: _Optional[int] = ...) -> None: ...
 
 class PruneBackupsRequest(_message.Message):
-    __slots__ = ("url", "keep_last", "keep_within_ms", "dry_run", "window_ms")
+    __slots__ = ("url", "keep_last", "keep_within_ms", "dry_run", "window_ms", "accept_replaced")
     URL_FIELD_NUMBER: _ClassVar[int]
     KEEP_LAST_FIELD_NUMBER: _ClassVar[int]
     KEEP_WITHIN_MS_FIELD_NUMBER: _ClassVar[int]
     DRY_RUN_FIELD_NUMBER: _ClassVar[int]
     WINDOW_MS_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_REPLACED_FIELD_NUMBER: _ClassVar[int]
     url: str
     keep_last: int
     keep_within_ms: int
     dry_run: bool
     window_ms: int
-    def __init__(self, url: _Optional[str] = ..., keep_last: _Optional[int] = ..., keep_within_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., window_ms: _Optional[int] = ...) -> None: ...
+    accept_replaced: bool
+    def __init__(self, url: _Optional[str] = ..., keep_last: _Optional[int] = ..., keep_within_ms: _Optional[int] = ..., dry_run: _Optional[bool] = ..., window_ms: _Optional[int] = ..., accept_replaced: _Optional[bool] = ...) -> None: ...
 
 class PruneBackupsResponse(_message.Message):
     __slots__ = ("removed", "kept", "removed_files", "removed_bytes")
@@ -252,7 +260,7 @@ class TakeOverResponse(_message.Message):
     def __init__(self) -> None: ...
 
 class RestoreRequest(_message.Message):
-    __slots__ = ("url", "from_cluster_id", "position", "time_us", "backup_id", "cluster_id", "volume_id", "activate")
+    __slots__ = ("url", "from_cluster_id", "position", "time_us", "backup_id", "cluster_id", "volume_id", "activate", "accept_incomplete")
     URL_FIELD_NUMBER: _ClassVar[int]
     FROM_CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     POSITION_FIELD_NUMBER: _ClassVar[int]
@@ -261,6 +269,7 @@ class RestoreRequest(_message.Message):
     CLUSTER_ID_FIELD_NUMBER: _ClassVar[int]
     VOLUME_ID_FIELD_NUMBER: _ClassVar[int]
     ACTIVATE_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     url: str
     from_cluster_id: str
     position: int
@@ -269,7 +278,8 @@ class RestoreRequest(_message.Message):
     cluster_id: str
     volume_id: str
     activate: bool
-    def __init__(self, url: _Optional[str] = ..., from_cluster_id: _Optional[str] = ..., position: _Optional[int] = ..., time_us: _Optional[int] = ..., backup_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., volume_id: _Optional[str] = ..., activate: _Optional[bool] = ...) -> None: ...
+    accept_incomplete: bool
+    def __init__(self, url: _Optional[str] = ..., from_cluster_id: _Optional[str] = ..., position: _Optional[int] = ..., time_us: _Optional[int] = ..., backup_id: _Optional[str] = ..., cluster_id: _Optional[str] = ..., volume_id: _Optional[str] = ..., activate: _Optional[bool] = ..., accept_incomplete: _Optional[bool] = ...) -> None: ...
 
 class RestoreResponse(_message.Message):
     __slots__ = ("progress", "restored")

@@ -263,7 +263,7 @@ class ConsistencyReport(_message.Message):
     def __init__(self, result: _Optional[_Union[ConsistencyResult, str]] = ..., checks: _Optional[_Iterable[_Union[Check, _Mapping]]] = ..., node_id: _Optional[int] = ..., at_us: _Optional[int] = ..., duration_us: _Optional[int] = ...) -> None: ...
 
 class Check(_message.Message):
-    __slots__ = ("kind", "status", "message", "at_us", "duration_us", "membership", "leader", "log", "quorum")
+    __slots__ = ("kind", "status", "message", "at_us", "duration_us", "membership", "leader", "log", "quorum", "fails_calls")
     KIND_FIELD_NUMBER: _ClassVar[int]
     STATUS_FIELD_NUMBER: _ClassVar[int]
     MESSAGE_FIELD_NUMBER: _ClassVar[int]
@@ -273,6 +273,7 @@ class Check(_message.Message):
     LEADER_FIELD_NUMBER: _ClassVar[int]
     LOG_FIELD_NUMBER: _ClassVar[int]
     QUORUM_FIELD_NUMBER: _ClassVar[int]
+    FAILS_CALLS_FIELD_NUMBER: _ClassVar[int]
     kind: CheckKind
     status: ConsistencyResult
     message: str
@@ -282,7 +283,8 @@ class Check(_message.Message):
     leader: LeaderConsensus
     log: LogConsistency
     quorum: QuorumMargin
-    def __init__(self, kind: _Optional[_Union[CheckKind, str]] = ..., status: _Optional[_Union[ConsistencyResult, str]] = ..., message: _Optional[str] = ..., at_us: _Optional[int] = ..., duration_us: _Optional[int] = ..., membership: _Optional[_Union[MembershipConsensus, _Mapping]] = ..., leader: _Optional[_Union[LeaderConsensus, _Mapping]] = ..., log: _Optional[_Union[LogConsistency, _Mapping]] = ..., quorum: _Optional[_Union[QuorumMargin, _Mapping]] = ...) -> None: ...
+    fails_calls: bool
+    def __init__(self, kind: _Optional[_Union[CheckKind, str]] = ..., status: _Optional[_Union[ConsistencyResult, str]] = ..., message: _Optional[str] = ..., at_us: _Optional[int] = ..., duration_us: _Optional[int] = ..., membership: _Optional[_Union[MembershipConsensus, _Mapping]] = ..., leader: _Optional[_Union[LeaderConsensus, _Mapping]] = ..., log: _Optional[_Union[LogConsistency, _Mapping]] = ..., quorum: _Optional[_Union[QuorumMargin, _Mapping]] = ..., fails_calls: _Optional[bool] = ...) -> None: ...
 
 class MembershipConsensus(_message.Message):
     __slots__ = ("checked", "responded", "failed", "views")

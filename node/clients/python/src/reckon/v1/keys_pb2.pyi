@@ -216,12 +216,14 @@ class ForgetLocationResponse(_message.Message):
     def __init__(self, changed: _Optional[bool] = ...) -> None: ...
 
 class EraseRequest(_message.Message):
-    __slots__ = ("key", "stream_id")
+    __slots__ = ("key", "stream_id", "accept_uncovered")
     KEY_FIELD_NUMBER: _ClassVar[int]
     STREAM_ID_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_UNCOVERED_FIELD_NUMBER: _ClassVar[int]
     key: str
     stream_id: str
-    def __init__(self, key: _Optional[str] = ..., stream_id: _Optional[str] = ...) -> None: ...
+    accept_uncovered: bool
+    def __init__(self, key: _Optional[str] = ..., stream_id: _Optional[str] = ..., accept_uncovered: _Optional[bool] = ...) -> None: ...
 
 class EraseResponse(_message.Message):
     __slots__ = ("key", "changed", "readable_events", "backup_locations", "restored", "uncovered", "examined", "versioned_locations")

@@ -20,7 +20,7 @@ KEPT_REASON_SUBSCRIPTION: KeptReason
 KEPT_REASON_CHANGED: KeptReason
 
 class ScavengeRequest(_message.Message):
-    __slots__ = ("stream_id", "pattern", "before_time_us", "before_version", "keep_versions", "require_snapshot", "dry_run", "ignore_subscriptions", "page_token", "archive")
+    __slots__ = ("stream_id", "pattern", "before_time_us", "before_version", "keep_versions", "require_snapshot", "dry_run", "ignore_subscriptions", "page_token", "archive", "accept_kept")
     STREAM_ID_FIELD_NUMBER: _ClassVar[int]
     PATTERN_FIELD_NUMBER: _ClassVar[int]
     BEFORE_TIME_US_FIELD_NUMBER: _ClassVar[int]
@@ -31,6 +31,7 @@ class ScavengeRequest(_message.Message):
     IGNORE_SUBSCRIPTIONS_FIELD_NUMBER: _ClassVar[int]
     PAGE_TOKEN_FIELD_NUMBER: _ClassVar[int]
     ARCHIVE_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_KEPT_FIELD_NUMBER: _ClassVar[int]
     stream_id: str
     pattern: str
     before_time_us: int
@@ -41,7 +42,8 @@ class ScavengeRequest(_message.Message):
     ignore_subscriptions: bool
     page_token: str
     archive: bool
-    def __init__(self, stream_id: _Optional[str] = ..., pattern: _Optional[str] = ..., before_time_us: _Optional[int] = ..., before_version: _Optional[int] = ..., keep_versions: _Optional[int] = ..., require_snapshot: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., ignore_subscriptions: _Optional[bool] = ..., page_token: _Optional[str] = ..., archive: _Optional[bool] = ...) -> None: ...
+    accept_kept: bool
+    def __init__(self, stream_id: _Optional[str] = ..., pattern: _Optional[str] = ..., before_time_us: _Optional[int] = ..., before_version: _Optional[int] = ..., keep_versions: _Optional[int] = ..., require_snapshot: _Optional[bool] = ..., dry_run: _Optional[bool] = ..., ignore_subscriptions: _Optional[bool] = ..., page_token: _Optional[str] = ..., archive: _Optional[bool] = ..., accept_kept: _Optional[bool] = ...) -> None: ...
 
 class ScavengeResponse(_message.Message):
     __slots__ = ("streams", "next_page_token", "matches_nothing")

@@ -25,7 +25,7 @@ _sym_db = _symbol_database.Default()
 from reckon.v1 import rights_pb2 as reckon_dot_v1_dot_rights__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18reckon/v1/security.proto\x12\treckon.v1\x1a\x16reckon/v1/rights.proto\"#\n\x12VerifyTokenRequest\x12\r\n\x05token\x18\x01 \x01(\x0c\">\n\x13VerifyTokenResponse\x12\'\n\x05token\x18\x01 \x01(\x0b\x32\x18.reckon.v1.VerifiedToken\"d\n\rVerifiedToken\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0e\n\x06\x63\x61ller\x18\x02 \x01(\t\x12\x0f\n\x07issuers\x18\x03 \x03(\t\x12\x11\n\texpiry_us\x18\x04 \x01(\x04\x12\x13\n\x0bverified_us\x18\x05 \x01(\x04\"C\n\x10\x41uthorizeRequest\x12\r\n\x05token\x18\x01 \x01(\x0c\x12\x0e\n\x06\x61\x63tion\x18\x02 \x01(\t\x12\x10\n\x08resource\x18\x03 \x01(\t\"^\n\x11\x41uthorizeResponse\x12\'\n\x05token\x18\x01 \x01(\x0b\x32\x18.reckon.v1.VerifiedToken\x12\x0e\n\x06\x61\x63tion\x18\x02 \x01(\t\x12\x10\n\x08resource\x18\x03 \x01(\t\"\\\n\x10RevocationTarget\x12\x12\n\x08token_id\x18\x01 \x01(\tH\x00\x12\x10\n\x06issuer\x18\x02 \x01(\tH\x00\x12\x1a\n\x10issued_before_us\x18\x03 \x01(\x04H\x00\x42\x06\n\x04kind\"\x97\x01\n\nRevocation\x12+\n\x06target\x18\x01 \x01(\x0b\x32\x1b.reckon.v1.RevocationTarget\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x12\n\nrevoked_by\x18\x03 \x01(\t\x12\x12\n\nrevoked_us\x18\x04 \x01(\x04\x12\x16\n\texpiry_us\x18\x05 \x01(\x04H\x00\x88\x01\x01\x42\x0c\n\n_expiry_us\"r\n\rRevokeRequest\x12+\n\x06target\x18\x01 \x01(\x0b\x32\x1b.reckon.v1.RevocationTarget\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x16\n\texpiry_us\x18\x03 \x01(\x04H\x00\x88\x01\x01\x42\x0c\n\n_expiry_us\"K\n\x0eRevokeResponse\x12)\n\nrevocation\x18\x01 \x01(\x0b\x32\x15.reckon.v1.Revocation\x12\x0e\n\x06notice\x18\x02 \x01(\t\"?\n\x16ListRevocationsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\"^\n\x17ListRevocationsResponse\x12*\n\x0brevocations\x18\x01 \x03(\x0b\x32\x15.reckon.v1.Revocation\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"E\n\x16\x43heckRevocationRequest\x12+\n\x06target\x18\x01 \x01(\x0b\x32\x1b.reckon.v1.RevocationTarget\"D\n\x17\x43heckRevocationResponse\x12)\n\nrevocation\x18\x01 \x01(\x0b\x32\x15.reckon.v1.Revocation\"D\n\x15UndoRevocationRequest\x12+\n\x06target\x18\x01 \x01(\x0b\x32\x1b.reckon.v1.RevocationTarget\"(\n\x16UndoRevocationResponse\x12\x0e\n\x06undone\x18\x01 \x01(\x08\x32\xd9\x04\n\x08Security\x12S\n\x06Verify\x12\x1d.reckon.v1.VerifyTokenRequest\x1a\x1e.reckon.v1.VerifyTokenResponse\"\n\xb2\x85\x1c\x06\x63\x61ller\x12R\n\tAuthorize\x12\x1b.reckon.v1.AuthorizeRequest\x1a\x1c.reckon.v1.AuthorizeResponse\"\n\xb2\x85\x1c\x06\x63\x61ller\x12V\n\x06Revoke\x12\x18.reckon.v1.RevokeRequest\x1a\x19.reckon.v1.RevokeResponse\"\x17\xb2\x85\x1c\x0fsecurity/revoke\xb8\x85\x1c\x01\x12m\n\x0fListRevocations\x12!.reckon.v1.ListRevocationsRequest\x1a\".reckon.v1.ListRevocationsResponse\"\x13\xb2\x85\x1c\x0fsecurity/revoke\x12m\n\x0f\x43heckRevocation\x12!.reckon.v1.CheckRevocationRequest\x1a\".reckon.v1.CheckRevocationResponse\"\x13\xb2\x85\x1c\x0fsecurity/revoke\x12n\n\x0eUndoRevocation\x12 .reckon.v1.UndoRevocationRequest\x1a!.reckon.v1.UndoRevocationResponse\"\x17\xb2\x85\x1c\x0fsecurity/revoke\xb8\x85\x1c\x01\x42?\n\rdev.reckon.v1B\rSecurityProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18reckon/v1/security.proto\x12\treckon.v1\x1a\x16reckon/v1/rights.proto\"#\n\x12VerifyTokenRequest\x12\r\n\x05token\x18\x01 \x01(\x0c\">\n\x13VerifyTokenResponse\x12\'\n\x05token\x18\x01 \x01(\x0b\x32\x18.reckon.v1.VerifiedToken\"d\n\rVerifiedToken\x12\n\n\x02id\x18\x01 \x01(\t\x12\x0e\n\x06\x63\x61ller\x18\x02 \x01(\t\x12\x0f\n\x07issuers\x18\x03 \x03(\t\x12\x11\n\texpiry_us\x18\x04 \x01(\x04\x12\x13\n\x0bverified_us\x18\x05 \x01(\x04\"C\n\x10\x41uthorizeRequest\x12\r\n\x05token\x18\x01 \x01(\x0c\x12\x0e\n\x06\x61\x63tion\x18\x02 \x01(\t\x12\x10\n\x08resource\x18\x03 \x01(\t\"^\n\x11\x41uthorizeResponse\x12\'\n\x05token\x18\x01 \x01(\x0b\x32\x18.reckon.v1.VerifiedToken\x12\x0e\n\x06\x61\x63tion\x18\x02 \x01(\t\x12\x10\n\x08resource\x18\x03 \x01(\t\"\\\n\x10RevocationTarget\x12\x12\n\x08token_id\x18\x01 \x01(\tH\x00\x12\x10\n\x06issuer\x18\x02 \x01(\tH\x00\x12\x1a\n\x10issued_before_us\x18\x03 \x01(\x04H\x00\x42\x06\n\x04kind\"\x97\x01\n\nRevocation\x12+\n\x06target\x18\x01 \x01(\x0b\x32\x1b.reckon.v1.RevocationTarget\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x12\n\nrevoked_by\x18\x03 \x01(\t\x12\x12\n\nrevoked_us\x18\x04 \x01(\x04\x12\x16\n\texpiry_us\x18\x05 \x01(\x04H\x00\x88\x01\x01\x42\x0c\n\n_expiry_us\"\x8c\x01\n\rRevokeRequest\x12+\n\x06target\x18\x01 \x01(\x0b\x32\x1b.reckon.v1.RevocationTarget\x12\x0e\n\x06reason\x18\x02 \x01(\t\x12\x16\n\texpiry_us\x18\x03 \x01(\x04H\x00\x88\x01\x01\x12\x18\n\x10\x61\x63\x63\x65pt_unmatched\x18\x04 \x01(\x08\x42\x0c\n\n_expiry_us\"K\n\x0eRevokeResponse\x12)\n\nrevocation\x18\x01 \x01(\x0b\x32\x15.reckon.v1.Revocation\x12\x0e\n\x06notice\x18\x02 \x01(\t\"?\n\x16ListRevocationsRequest\x12\x11\n\tpage_size\x18\x01 \x01(\r\x12\x12\n\npage_token\x18\x02 \x01(\t\"^\n\x17ListRevocationsResponse\x12*\n\x0brevocations\x18\x01 \x03(\x0b\x32\x15.reckon.v1.Revocation\x12\x17\n\x0fnext_page_token\x18\x02 \x01(\t\"E\n\x16\x43heckRevocationRequest\x12+\n\x06target\x18\x01 \x01(\x0b\x32\x1b.reckon.v1.RevocationTarget\"D\n\x17\x43heckRevocationResponse\x12)\n\nrevocation\x18\x01 \x01(\x0b\x32\x15.reckon.v1.Revocation\"D\n\x15UndoRevocationRequest\x12+\n\x06target\x18\x01 \x01(\x0b\x32\x1b.reckon.v1.RevocationTarget\"(\n\x16UndoRevocationResponse\x12\x0e\n\x06undone\x18\x01 \x01(\x08\x32\xd9\x04\n\x08Security\x12S\n\x06Verify\x12\x1d.reckon.v1.VerifyTokenRequest\x1a\x1e.reckon.v1.VerifyTokenResponse\"\n\xb2\x85\x1c\x06\x63\x61ller\x12R\n\tAuthorize\x12\x1b.reckon.v1.AuthorizeRequest\x1a\x1c.reckon.v1.AuthorizeResponse\"\n\xb2\x85\x1c\x06\x63\x61ller\x12V\n\x06Revoke\x12\x18.reckon.v1.RevokeRequest\x1a\x19.reckon.v1.RevokeResponse\"\x17\xb2\x85\x1c\x0fsecurity/revoke\xb8\x85\x1c\x01\x12m\n\x0fListRevocations\x12!.reckon.v1.ListRevocationsRequest\x1a\".reckon.v1.ListRevocationsResponse\"\x13\xb2\x85\x1c\x0fsecurity/revoke\x12m\n\x0f\x43heckRevocation\x12!.reckon.v1.CheckRevocationRequest\x1a\".reckon.v1.CheckRevocationResponse\"\x13\xb2\x85\x1c\x0fsecurity/revoke\x12n\n\x0eUndoRevocation\x12 .reckon.v1.UndoRevocationRequest\x1a!.reckon.v1.UndoRevocationResponse\"\x17\xb2\x85\x1c\x0fsecurity/revoke\xb8\x85\x1c\x01\x42?\n\rdev.reckon.v1B\rSecurityProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -59,22 +59,22 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_REVOCATIONTARGET']._serialized_end=523
   _globals['_REVOCATION']._serialized_start=526
   _globals['_REVOCATION']._serialized_end=677
-  _globals['_REVOKEREQUEST']._serialized_start=679
-  _globals['_REVOKEREQUEST']._serialized_end=793
-  _globals['_REVOKERESPONSE']._serialized_start=795
-  _globals['_REVOKERESPONSE']._serialized_end=870
-  _globals['_LISTREVOCATIONSREQUEST']._serialized_start=872
-  _globals['_LISTREVOCATIONSREQUEST']._serialized_end=935
-  _globals['_LISTREVOCATIONSRESPONSE']._serialized_start=937
-  _globals['_LISTREVOCATIONSRESPONSE']._serialized_end=1031
-  _globals['_CHECKREVOCATIONREQUEST']._serialized_start=1033
-  _globals['_CHECKREVOCATIONREQUEST']._serialized_end=1102
-  _globals['_CHECKREVOCATIONRESPONSE']._serialized_start=1104
-  _globals['_CHECKREVOCATIONRESPONSE']._serialized_end=1172
-  _globals['_UNDOREVOCATIONREQUEST']._serialized_start=1174
-  _globals['_UNDOREVOCATIONREQUEST']._serialized_end=1242
-  _globals['_UNDOREVOCATIONRESPONSE']._serialized_start=1244
-  _globals['_UNDOREVOCATIONRESPONSE']._serialized_end=1284
-  _globals['_SECURITY']._serialized_start=1287
-  _globals['_SECURITY']._serialized_end=1888
+  _globals['_REVOKEREQUEST']._serialized_start=680
+  _globals['_REVOKEREQUEST']._serialized_end=820
+  _globals['_REVOKERESPONSE']._serialized_start=822
+  _globals['_REVOKERESPONSE']._serialized_end=897
+  _globals['_LISTREVOCATIONSREQUEST']._serialized_start=899
+  _globals['_LISTREVOCATIONSREQUEST']._serialized_end=962
+  _globals['_LISTREVOCATIONSRESPONSE']._serialized_start=964
+  _globals['_LISTREVOCATIONSRESPONSE']._serialized_end=1058
+  _globals['_CHECKREVOCATIONREQUEST']._serialized_start=1060
+  _globals['_CHECKREVOCATIONREQUEST']._serialized_end=1129
+  _globals['_CHECKREVOCATIONRESPONSE']._serialized_start=1131
+  _globals['_CHECKREVOCATIONRESPONSE']._serialized_end=1199
+  _globals['_UNDOREVOCATIONREQUEST']._serialized_start=1201
+  _globals['_UNDOREVOCATIONREQUEST']._serialized_end=1269
+  _globals['_UNDOREVOCATIONRESPONSE']._serialized_start=1271
+  _globals['_UNDOREVOCATIONRESPONSE']._serialized_end=1311
+  _globals['_SECURITY']._serialized_start=1314
+  _globals['_SECURITY']._serialized_end=1915
 # @@protoc_insertion_point(module_scope)

@@ -78,14 +78,16 @@ class Revocation(_message.Message):
     def __init__(self, target: _Optional[_Union[RevocationTarget, _Mapping]] = ..., reason: _Optional[str] = ..., revoked_by: _Optional[str] = ..., revoked_us: _Optional[int] = ..., expiry_us: _Optional[int] = ...) -> None: ...
 
 class RevokeRequest(_message.Message):
-    __slots__ = ("target", "reason", "expiry_us")
+    __slots__ = ("target", "reason", "expiry_us", "accept_unmatched")
     TARGET_FIELD_NUMBER: _ClassVar[int]
     REASON_FIELD_NUMBER: _ClassVar[int]
     EXPIRY_US_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_UNMATCHED_FIELD_NUMBER: _ClassVar[int]
     target: RevocationTarget
     reason: str
     expiry_us: int
-    def __init__(self, target: _Optional[_Union[RevocationTarget, _Mapping]] = ..., reason: _Optional[str] = ..., expiry_us: _Optional[int] = ...) -> None: ...
+    accept_unmatched: bool
+    def __init__(self, target: _Optional[_Union[RevocationTarget, _Mapping]] = ..., reason: _Optional[str] = ..., expiry_us: _Optional[int] = ..., accept_unmatched: _Optional[bool] = ...) -> None: ...
 
 class RevokeResponse(_message.Message):
     __slots__ = ("revocation", "notice")

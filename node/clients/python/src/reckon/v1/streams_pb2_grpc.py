@@ -250,7 +250,8 @@ class StreamsServicer:
 
     def Erase(self, request, context):
         """Erases an encryption key. The events that it encrypts are read with `erased` and without data from then on, also
-        from archives and restored backups. Safe to repeat. Needs feature level 5.
+        from archives and restored backups. If other data of its streams stays readable, the key is erased, and the call
+        fails with DATA_UNCOVERED. Safe to repeat. Needs feature level 5.
         """
         context.set_code(grpc.StatusCode.UNIMPLEMENTED)
         context.set_details('Method not implemented!')
