@@ -136,6 +136,11 @@ pub struct SubscriptionSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub start_from: Option<StartFrom>,
 
+    /// If true, the subscription is registered although selected events from its start on are removed, or its start is
+    /// after the end of the store. `postgres.acceptIncomplete` implies it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub accept_incomplete: Option<bool>,
+
     /// The most consumers that receive events at the same time. Further consumers are on standby.
     #[serde(default = "pool_size_default")]
     #[schemars(range(min = 1, max = 1024), extend("format" = "int32"))]
@@ -213,6 +218,12 @@ pub struct SubscriptionSpec {
 }
 
 impl SubscriptionSpec {
+    /// Whether the subscription may start without removed events.
+    pub fn accepts_incomplete(&self) -> bool {
+        self.accept_incomplete == Some(true)
+            || self.postgres.as_ref().is_some_and(|postgres| postgres.accept_incomplete)
+    }
+
     /// Whether the operator runs pods that deliver the events.
     pub const fn has_sink(&self) -> bool {
         self.sink.is_some() || self.postgres.is_some()

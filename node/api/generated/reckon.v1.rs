@@ -9542,6 +9542,10 @@ pub struct CreateSubscriptionRequest {
     /// them. Nodes before version 0.2.4 ignore this field.
     #[prost(bool, tag = "2")]
     pub keep_omitted_settings: bool,
+    /// Creates a new subscription although selected events from its start on are removed, or its start is after the end of
+    /// the store. Otherwise that is refused with EVENTS_MISSING.
+    #[prost(bool, tag = "3")]
+    pub accept_incomplete: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CreateSubscriptionResponse {
@@ -9550,7 +9554,7 @@ pub struct CreateSubscriptionResponse {
     /// False: the subscription existed already.
     #[prost(bool, tag = "2")]
     pub created: bool,
-    /// Only for a new subscription.
+    /// Only for a new subscription, with `accept_incomplete`.
     #[prost(message, optional, tag = "3")]
     pub left_out: ::core::option::Option<LeftOut>,
     /// The store cannot tell whether a removed event was selected. This is not an error.
@@ -9635,6 +9639,9 @@ pub struct ResetSubscriptionRequest {
     /// Where the subscription continues. Required.
     #[prost(message, optional, tag = "2")]
     pub to: ::core::option::Option<StartFrom>,
+    /// As in CreateSubscriptionRequest. Removed events that are held for the subscription are not missing.
+    #[prost(bool, tag = "3")]
+    pub accept_incomplete: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ResetSubscriptionResponse {

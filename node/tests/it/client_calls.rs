@@ -69,7 +69,11 @@ pub async fn create(
 ) -> Result<v1::CreateSubscriptionResponse, Error> {
     let definition = Some(definition);
     client
-        .create_subscription(v1::CreateSubscriptionRequest { definition, ..Default::default() })
+        .create_subscription(v1::CreateSubscriptionRequest {
+            definition,
+            accept_incomplete: true,
+            ..Default::default()
+        })
         .await
 }
 
@@ -108,7 +112,11 @@ pub async fn exists(client: &Client, name: &str) -> bool {
 
 pub async fn reset(client: &Client, name: &str, kind: v1::start_from::Kind) {
     let to = Some(v1::StartFrom { kind: Some(kind) });
-    let request = v1::ResetSubscriptionRequest { subscription: Some(name.into()), to };
+    let request = v1::ResetSubscriptionRequest {
+        subscription: Some(name.into()),
+        to,
+        accept_incomplete: true,
+    };
     client.reset_subscription(request).await.expect("a reset");
 }
 

@@ -69,8 +69,11 @@ impl ReadModel {
             selector: Some(Choice::All.selector()),
             ..Default::default()
         };
-        let request =
-            v1::CreateSubscriptionRequest { definition: Some(definition), ..Default::default() };
+        let request = v1::CreateSubscriptionRequest {
+            definition: Some(definition),
+            accept_incomplete: true,
+            ..Default::default()
+        };
         while !matches!(
             timeout(
                 ATTEMPT,

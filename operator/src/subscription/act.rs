@@ -75,8 +75,11 @@ impl ActionError for Error {
                 }
                 _ => true,
             },
-            // An invalid definition stays invalid.
-            Self::Store { source, .. } => source.code() != tonic::Code::InvalidArgument,
+            // An invalid definition stays invalid, and removed events stay removed.
+            Self::Store { source, .. } => {
+                source.code() != tonic::Code::InvalidArgument
+                    && Reason::of(source) != Some(Reason::EventsMissing)
+            }
             Self::ForeignAccount { .. } => false,
             Self::NotAccepted { .. } | Self::NoNode { .. } | Self::NotLeading => true,
         }
@@ -148,7 +151,8 @@ async fn one(context: &Context, seen: &mut Observation, action: &Action) -> Resu
         }
         Action::Register { .. } => {
             let definition = definition(seen, name)?;
-            let answer = service(context, seen, name)?.create(definition.clone()).await;
+            let accepts = seen.subscription.spec.accepts_incomplete();
+            let answer = service(context, seen, name)?.create(definition.clone(), accepts).await;
             check_accepted(name, &definition, store(name, answer)?)
         }
         Action::Update { .. } => {

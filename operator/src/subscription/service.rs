@@ -60,10 +60,14 @@ impl<'a> Service<'a> {
     pub async fn create(
         &self,
         definition: v1::SubscriptionDefinition,
+        accept_incomplete: bool,
     ) -> Result<Option<v1::Subscription>, Status> {
         let mut client = self.client();
-        let request =
-            v1::CreateSubscriptionRequest { definition: Some(definition), ..Default::default() };
+        let request = v1::CreateSubscriptionRequest {
+            definition: Some(definition),
+            accept_incomplete,
+            ..Default::default()
+        };
         with_timeout(CHANGE_TIMEOUT, |it| client.create(it), request)
             .await
             .map(|answer| answer.subscription)

@@ -154,8 +154,9 @@ func (r run) apply(verb string, words []string) (any, error) {
 		return find(conversions, word)(r, word, uint(number(1)))
 	case "create":
 		definition := &reckon.Subscription{Name: name, Selector: reckon.SelectStream(name)}
-		applySettings(definition, words)
-		answer, err := store.CreateSubscription(ctx, definition)
+		options := startOptions(words)
+		applySettings(definition, words[len(options):])
+		answer, err := store.CreateSubscription(ctx, definition, options...)
 		return answer.GetCreated(), err
 	case "update":
 		answer, err := store.UpdateSubscription(ctx, name, func(it *reckon.Subscription) { applySettings(it, words) })
@@ -166,7 +167,7 @@ func (r run) apply(verb string, words []string) (any, error) {
 		if word != "start" {
 			to = reckon.At(number(0))
 		}
-		return silently(store.ResetSubscription(ctx, name, to))
+		return silently(store.ResetSubscription(ctx, name, to, startOptions(words[1:])...))
 	case "replay":
 		if word == "none" {
 			return store.ReplayParkedAt(ctx, name)
@@ -345,3 +346,10 @@ func parse[Message proto.Message](message Message, format string, values ...any)
 }
 
 func silently(_ any, err error) (any, error) { return "", err }
+
+func startOptions(words []string) []reckon.StartOption {
+	if len(words) == 1 && words[0] == "incomplete" {
+		return []reckon.StartOption{reckon.AcceptIncomplete}
+	}
+	return nil
+}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"slices"
 
 	"reckon.dev/reckon.git/node/clients/go/reckonv1"
 )
@@ -11,13 +12,24 @@ import (
 // Subscription defines a subscription. Name and Selector are required.
 type Subscription = reckonv1.SubscriptionDefinition
 
+// StartOption changes the check of a subscription's start.
+type StartOption int
+
+// AcceptIncomplete lets a subscription start although selected events from there on are removed, or its start is after
+// the end of the store. LeftOut of the answer then says so, and that is also logged with [log/slog].
+const AcceptIncomplete StartOption = 1
+
 // CreateSubscription creates a subscription unless it exists. An existing one keeps the settings that are zero in
-// definition. Other differences are [ErrSubscriptionExists].
-// LeftOut of the answer says if events from its start on were removed. That is also logged with [log/slog].
+// definition. Other differences are [ErrSubscriptionExists]. If a new one would lack events, the call fails with
+// EVENTS_MISSING.
 func (c *Client) CreateSubscription(
-	ctx context.Context, definition *Subscription,
+	ctx context.Context, definition *Subscription, options ...StartOption,
 ) (*reckonv1.CreateSubscriptionResponse, error) {
-	request := &reckonv1.CreateSubscriptionRequest{Definition: definition, KeepOmittedSettings: true}
+	request := &reckonv1.CreateSubscriptionRequest{
+		Definition:          definition,
+		KeepOmittedSettings: true,
+		AcceptIncomplete:    slices.Contains(options, AcceptIncomplete),
+	}
 	answer, err := Call(ctx, c, c.subscriptions.Create, request)
 	reportLeftOut(ctx, definition.GetName(), definition.GetStartFrom(), answer.GetLeftOut())
 	return answer, err
@@ -49,10 +61,10 @@ func (c *Client) UpdateSubscription(
 	}
 }
 
-// ResetSubscription moves the checkpoint backward or forward. The zero [Start] is the beginning. Removed events are
-// reported as by [Client.CreateSubscription].
+// ResetSubscription moves the checkpoint backward or forward. The zero [Start] is the beginning. It fails for removed
+// events like [Client.CreateSubscription].
 func (c *Client) ResetSubscription(
-	ctx context.Context, name string, to Start,
+	ctx context.Context, name string, to Start, options ...StartOption,
 ) (*reckonv1.ResetSubscriptionResponse, error) {
 	from := &reckonv1.StartFrom{Kind: &reckonv1.StartFrom_Beginning{Beginning: true}}
 	switch kind := to.message.GetKind().(type) {
@@ -70,7 +82,11 @@ func (c *Client) ResetSubscription(
 			from.Kind = &reckonv1.StartFrom_Position{Position: kind.At}
 		}
 	}
-	request := &reckonv1.ResetSubscriptionRequest{Subscription: referTo(name), To: from}
+	request := &reckonv1.ResetSubscriptionRequest{
+		Subscription:     referTo(name),
+		To:               from,
+		AcceptIncomplete: slices.Contains(options, AcceptIncomplete),
+	}
 	answer, err := Call(ctx, c, c.subscriptions.Reset, request)
 	reportLeftOut(ctx, name, from, answer.GetLeftOut())
 	if answer.GetHasReader() {

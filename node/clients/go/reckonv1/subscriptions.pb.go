@@ -497,8 +497,11 @@ type CreateSubscriptionRequest struct {
 	// True: an existing subscription may differ in the settings that `definition` omits and `Update` can change. It keeps
 	// them. Nodes before version 0.2.4 ignore this field.
 	KeepOmittedSettings bool `protobuf:"varint,2,opt,name=keep_omitted_settings,json=keepOmittedSettings,proto3" json:"keep_omitted_settings,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Creates a new subscription although selected events from its start on are removed, or its start is after the end of
+	// the store. Otherwise that is refused with EVENTS_MISSING.
+	AcceptIncomplete bool `protobuf:"varint,3,opt,name=accept_incomplete,json=acceptIncomplete,proto3" json:"accept_incomplete,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *CreateSubscriptionRequest) Reset() {
@@ -545,12 +548,19 @@ func (x *CreateSubscriptionRequest) GetKeepOmittedSettings() bool {
 	return false
 }
 
+func (x *CreateSubscriptionRequest) GetAcceptIncomplete() bool {
+	if x != nil {
+		return x.AcceptIncomplete
+	}
+	return false
+}
+
 type CreateSubscriptionResponse struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Subscription *Subscription          `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	// False: the subscription existed already.
 	Created bool `protobuf:"varint,2,opt,name=created,proto3" json:"created,omitempty"`
-	// Only for a new subscription.
+	// Only for a new subscription, with `accept_incomplete`.
 	LeftOut *LeftOut `protobuf:"bytes,3,opt,name=left_out,json=leftOut,proto3" json:"left_out,omitempty"`
 	// The store cannot tell whether a removed event was selected. This is not an error.
 	Doubt         bool `protobuf:"varint,4,opt,name=doubt,proto3" json:"doubt,omitempty"`
@@ -1118,9 +1128,11 @@ type ResetSubscriptionRequest struct {
 	state        protoimpl.MessageState `protogen:"open.v1"`
 	Subscription *SubscriptionRef       `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	// Where the subscription continues. Required.
-	To            *StartFrom `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	To *StartFrom `protobuf:"bytes,2,opt,name=to,proto3" json:"to,omitempty"`
+	// As in CreateSubscriptionRequest. Removed events that are held for the subscription are not missing.
+	AcceptIncomplete bool `protobuf:"varint,3,opt,name=accept_incomplete,json=acceptIncomplete,proto3" json:"accept_incomplete,omitempty"`
+	unknownFields    protoimpl.UnknownFields
+	sizeCache        protoimpl.SizeCache
 }
 
 func (x *ResetSubscriptionRequest) Reset() {
@@ -1165,6 +1177,13 @@ func (x *ResetSubscriptionRequest) GetTo() *StartFrom {
 		return x.To
 	}
 	return nil
+}
+
+func (x *ResetSubscriptionRequest) GetAcceptIncomplete() bool {
+	if x != nil {
+		return x.AcceptIncomplete
+	}
+	return false
 }
 
 type ResetSubscriptionResponse struct {
@@ -3736,12 +3755,13 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x0fSubscriptionRef\x12\x14\n" +
 	"\x04name\x18\x01 \x01(\tH\x00R\x04name\x12\x12\n" +
 	"\x03key\x18\x02 \x01(\tH\x00R\x03keyB\x06\n" +
-	"\x04kind\"\x92\x01\n" +
+	"\x04kind\"\xbf\x01\n" +
 	"\x19CreateSubscriptionRequest\x12A\n" +
 	"\n" +
 	"definition\x18\x01 \x01(\v2!.reckon.v1.SubscriptionDefinitionR\n" +
 	"definition\x122\n" +
-	"\x15keep_omitted_settings\x18\x02 \x01(\bR\x13keepOmittedSettings\"\xb8\x01\n" +
+	"\x15keep_omitted_settings\x18\x02 \x01(\bR\x13keepOmittedSettings\x12+\n" +
+	"\x11accept_incomplete\x18\x03 \x01(\bR\x10acceptIncomplete\"\xb8\x01\n" +
 	"\x1aCreateSubscriptionResponse\x12;\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x17.reckon.v1.SubscriptionR\fsubscription\x12\x18\n" +
 	"\acreated\x18\x02 \x01(\bR\acreated\x12-\n" +
@@ -3775,10 +3795,11 @@ const file_reckon_v1_subscriptions_proto_rawDesc = "" +
 	"\x19ExistsSubscriptionRequest\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\"4\n" +
 	"\x1aExistsSubscriptionResponse\x12\x16\n" +
-	"\x06exists\x18\x01 \x01(\bR\x06exists\"\x80\x01\n" +
+	"\x06exists\x18\x01 \x01(\bR\x06exists\"\xad\x01\n" +
 	"\x18ResetSubscriptionRequest\x12>\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x1a.reckon.v1.SubscriptionRefR\fsubscription\x12$\n" +
-	"\x02to\x18\x02 \x01(\v2\x14.reckon.v1.StartFromR\x02to\"\xbc\x01\n" +
+	"\x02to\x18\x02 \x01(\v2\x14.reckon.v1.StartFromR\x02to\x12+\n" +
+	"\x11accept_incomplete\x18\x03 \x01(\bR\x10acceptIncomplete\"\xbc\x01\n" +
 	"\x19ResetSubscriptionResponse\x12;\n" +
 	"\fsubscription\x18\x01 \x01(\v2\x17.reckon.v1.SubscriptionR\fsubscription\x12-\n" +
 	"\bleft_out\x18\x02 \x01(\v2\x12.reckon.v1.LeftOutR\aleftOut\x12\x14\n" +

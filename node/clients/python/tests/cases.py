@@ -320,14 +320,17 @@ class Steps:
         return self.decide(value, every, lambda snapshot: [convert(*snapshot.json())])
 
     def create(self, *settings):
-        return self.client.create_subscription(self.name, stream=self.name, **parse_settings(settings)).created
+        options = {"accept_incomplete": True} if settings == ("incomplete",) else parse_settings(settings)
+        return self.client.create_subscription(self.name, stream=self.name, **options).created
 
     def update(self, *settings):
         definition = self.client.update_subscription(self.name, **parse_settings(settings)).subscription.definition
         return [definition.ack_timeout_ms, definition.max_retries]
 
-    def reset(self, to):
-        self.client.reset_subscription(self.name, to if to == "start" else int(to))
+    def reset(self, to, mode=None):
+        self.client.reset_subscription(
+            self.name, to if to == "start" else int(to), accept_incomplete=mode == "incomplete"
+        )
 
     def replay(self, none=None):
         return self.client.replay_parked(self.name, positions=none and [])

@@ -41,6 +41,7 @@ export type {
   ReplayOptions,
   ResetSubscriptionOptions,
   Selector,
+  StartOptions,
   SubscriptionOptions,
   UpdateSubscriptionOptions,
 } from "./subscription.js";

@@ -1,5 +1,5 @@
 import { create, type MessageInitShape } from "@bufbuild/protobuf";
-import { checkKeys, checkMessage, integer, invalid } from "./check.js";
+import { checkKeys, checkMessage, checkType, integer, invalid } from "./check.js";
 import type { Abortable, Connection } from "./connection.js";
 import { ReckonError } from "./errors.js";
 import * as v1 from "./gen/v1.js";
@@ -24,11 +24,16 @@ const DERIVED = ["name", "type", "selector", "startFrom", "kurrentdb"] as const;
 const TIMES = ["ackTimeoutMs", "retryBackoffMsMin", "retryBackoffMsMax"] as const;
 type Time = (typeof TIMES)[number];
 
+export interface StartOptions extends LackOptions {
+  /** Starts although selected events are removed, or the start is after the end of the store. `onLack` implies it. */
+  acceptIncomplete?: boolean | undefined;
+}
+
 /** The settings are those of the protocol's `SubscriptionDefinition`, such as `poolSize` and `maxRetries`. */
 export interface SubscriptionOptions
   extends
     Abortable,
-    LackOptions,
+    StartOptions,
     Omit<Definition, "$typeName" | (typeof DERIVED)[number] | Time>,
     Partial<Record<Time, number>> {
   /** Default: the start. */
@@ -36,9 +41,9 @@ export interface SubscriptionOptions
 }
 
 /** The settings to change. The store refuses a change of `partition` or `keyExpression`. */
-export type UpdateSubscriptionOptions = Omit<SubscriptionOptions, "from" | keyof LackOptions>;
+export type UpdateSubscriptionOptions = Omit<SubscriptionOptions, "from" | keyof StartOptions>;
 
-export interface ResetSubscriptionOptions extends Abortable, LackOptions {}
+export interface ResetSubscriptionOptions extends Abortable, StartOptions {}
 
 export interface ReplayOptions extends Abortable {
   /** Default: all parked events. */
@@ -55,13 +60,19 @@ export async function createSubscription(
   selector: Selector,
   options: SubscriptionOptions,
 ): Promise<{ created: boolean }> {
-  checkKeys("options", options, ["from", "onLack", "onDoubt", "signal", ...SETTINGS]);
-  const { from = "start", onLack, onDoubt, signal, ...settings } = options;
+  checkKeys("options", options, ["from", "acceptIncomplete", "onLack", "onDoubt", "signal", ...SETTINGS]);
+  const { from = "start", acceptIncomplete, onLack, onDoubt, signal, ...settings } = options;
+  const accepts = acceptsIncomplete({ acceptIncomplete, onLack });
   const kind = encodeSelector(selector);
   const startFrom = { kind: encodeStart(from, kind) };
   const definition = { ...encodeSettings(settings), name, selector: { kind }, startFrom };
   const send = (keepOmittedSettings: boolean) =>
-    ask(connection, v1.Subscriptions.method.create, { definition, keepOmittedSettings }, signal);
+    ask(
+      connection,
+      v1.Subscriptions.method.create,
+      { definition, keepOmittedSettings, acceptIncomplete: accepts },
+      signal,
+    );
   let answer = await send(true);
   const stored = answer.subscription?.definition;
   // The protocol cannot tell "" from an omitted setting.
@@ -103,10 +114,14 @@ export async function resetSubscription(
   to: From,
   options: ResetSubscriptionOptions,
 ): Promise<void> {
-  checkKeys("options", options, ["onLack", "onDoubt", "signal"]);
+  checkKeys("options", options, ["acceptIncomplete", "onLack", "onDoubt", "signal"]);
   const { signal } = options;
   const stored = encodeFrom(to).case === "at" ? await getDefinition(connection, name, signal) : undefined;
-  const request = { subscription: refer(name), to: { kind: encodeStart(to, stored?.definition.selector?.kind) } };
+  const request = {
+    subscription: refer(name),
+    to: { kind: encodeStart(to, stored?.definition.selector?.kind) },
+    acceptIncomplete: acceptsIncomplete(options),
+  };
   const answer = await ask(connection, v1.Subscriptions.method.reset, request, signal);
   if (answer.hasReader) warn(`the reset of ${name} rebuilds nothing: its reader continues at its own checkpoint`);
   reportLack(name, answer, to, options);
@@ -149,7 +164,12 @@ function reportZeros(name: string, settings: object, stored: object | undefined)
   }
 }
 
-/** The change is made, so the default must not fail the call. */
+function acceptsIncomplete({ acceptIncomplete, onLack }: StartOptions): boolean {
+  checkType("acceptIncomplete", acceptIncomplete ?? false, "boolean");
+  return acceptIncomplete ?? onLack !== undefined;
+}
+
+/** The caller has accepted the lack. */
 function reportLack(
   name: string,
   { leftOut, doubt }: Pick<v1.ResetSubscriptionResponse, "leftOut" | "doubt">,

@@ -85,6 +85,7 @@ impl Keeper {
         loop {
             let request = v1::CreateSubscriptionRequest {
                 definition: Some(self.planned.definition()),
+                accept_incomplete: true,
                 ..Default::default()
             };
             let created = self.call_any_node(|mut node| {
@@ -199,7 +200,11 @@ impl Keeper {
         let to = self.rng.random_range(self.planned.start..=now);
         let since = self.ledger.note(Note::Resetting { to });
         let to = Some(v1::StartFrom { kind: Some(v1::start_from::Kind::Position(to)) });
-        let request = v1::ResetSubscriptionRequest { subscription: self.subscription_ref(), to };
+        let request = v1::ResetSubscriptionRequest {
+            subscription: self.subscription_ref(),
+            to,
+            accept_incomplete: true,
+        };
         let reset = self.call_any_node(|mut node| {
             let mut request = Request::new(request);
             request.set_timeout(timeout);

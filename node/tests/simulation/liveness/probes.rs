@@ -259,7 +259,11 @@ async fn create_source(probe: &Probe, subscription: &str) -> anyhow::Result<()> 
             selector: Some(Choice::Stream(STREAM.to_owned()).selector()),
             ..v1::SubscriptionDefinition::default()
         });
-        let request = v1::CreateSubscriptionRequest { definition, ..Default::default() };
+        let request = v1::CreateSubscriptionRequest {
+            definition,
+            accept_incomplete: true,
+            ..Default::default()
+        };
         timeout(ATTEMPT, SubscriptionsClient::new(probe.connect()).create(request)).await??;
     } else if probe.role == Role::Link {
         let definition = Some(v1::LinkDefinition {

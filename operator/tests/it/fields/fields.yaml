@@ -165,13 +165,13 @@ stores:
       links[].maxAge: {set: 77m, also: *link, effect: "age_ms_max: 4620000", wrong: 1s}
       links[].maxEvents: {set: 777, also: *link, effect: "events_max: 777", wrong: 0}
       links[].suspend: {set: true, also: *link, effect: "status: Stopped"}
-      retention.rules[].pattern: {set: "logs-*", also: &rule {retention: {rules: [{pattern: a, maxEvents: 9}]}}, effect: "logs-*", wrong: ""}
+      retention.rules[].pattern: {set: "logs-*", also: &rule {retention: {rules: [{pattern: a, maxEvents: 9, archive: false}]}}, effect: "logs-*", wrong: ""}
       retention.rules[].maxEvents: {set: 888, also: *rule, effect: "events_max: 888", wrong: 0}
       retention.rules[].maxAge: {set: 88m, also: *rule, effect: "5280000", wrong: 1s}
       retention.rules[].archive: {set: true, also: *rule, effect: "archive: true"}
       retention.rules[].requireSnapshot: {set: false, also: *rule, effect: "require_snapshot: Some(false)"}
       retention.maxHold: {set: 99m, also: *rule, effect: "5940000", wrong: 1s}
-      retention.window.schedule: {set: "7 2 * * *", also: &window {retention: {rules: [{pattern: a, maxEvents: 9}], window: {schedule: "@daily", duration: 1h}}}, effect: "7 2 * * *", wrong: nightly}
+      retention.window.schedule: {set: "7 2 * * *", also: &window {retention: {rules: [{pattern: a, maxEvents: 9, archive: false}], window: {schedule: "@daily", duration: 1h}}}, effect: "7 2 * * *", wrong: nightly}
       retention.window.duration: {set: 66m, also: *window, effect: "3960000", wrong: 1s}
       schemas[].eventType: {set: Paid, also: {schemas: [{versions: [{version: 1, jsonSchema: {type: object}}]}]}, effect: Paid, wrong: "", revert: KeepsEffect}
       schemas[].enforcement: {set: Warn, also: {schemas: [{eventType: A, versions: [{version: 1, jsonSchema: {type: object}}]}]}, effect: "enforcement: Warn", wrong: Strict, revert: KeepsEffect}
@@ -196,6 +196,7 @@ subscriptions:
       retryBackoff.min: {set: 777ms, effect: "retry_backoff_ms_min: 777", wrong: 1h}
       retryBackoff.max: {set: 77s, effect: "retry_backoff_ms_max: 77000", wrong: 1ms}
       holdKey: {set: true, effect: "hold_key: Some(true)", revert: KeepsEffect}
+      acceptIncomplete: {set: true, checked_by: start_before_removed_events_needs_consent}
       strategy: {set: DropOldest, effect: "strategy: DropOldest", wrong: Drop}
       deletionPolicy: {set: Retain, wrong: Keep, checked_by: deletion_follows_the_deletion_policy}
       storeRef.name: {set: other-store, effect: other-store, wrong: "", change: Refused}

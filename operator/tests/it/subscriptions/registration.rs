@@ -171,6 +171,21 @@ async fn refused_definition_stalls_the_subscription() {
 }
 
 #[tokio::test]
+async fn start_before_removed_events_needs_consent() {
+    let cluster = Cluster::new().await;
+    cluster.subscriptions().remove_events();
+    cluster.subscribe(json!({}));
+    cluster.try_step("billing").await.expect_err("a refusal");
+    cluster.expect("Stalled", "True", "Refused");
+    let message = cluster.condition("Registered")["message"].clone();
+    assert!(message.as_str().unwrap().contains("EVENTS_MISSING"), "{message}");
+
+    cluster.change(|subscription| subscription["spec"]["acceptIncomplete"] = json!(true));
+    cluster.settle().await;
+    cluster.expect("Ready", "True", "Registered");
+}
+
+#[tokio::test]
 async fn ignored_update_is_retried_with_backoff() {
     let cluster = Cluster::new().await;
     cluster.subscriptions().force_pool_size_one();

@@ -20,6 +20,7 @@ pub struct FakeSubscriptions {
 struct State {
     unreachable: bool,
     refuses: bool,
+    has_removed_events: bool,
     forces_pool_size_one: bool,
     subscriptions: BTreeMap<String, Subscription>,
     health: BTreeMap<String, SubscriptionHealth>,
@@ -40,6 +41,11 @@ impl FakeSubscriptions {
     /// Sets whether the service refuses all definitions.
     pub fn set_refuses(&self, refuses: bool) {
         self.lock().refuses = refuses;
+    }
+
+    /// From now on every new subscription would lack events.
+    pub fn remove_events(&self) {
+        self.lock().has_removed_events = true;
     }
 
     /// From now on stores every definition with a pool size of 1.
@@ -120,7 +126,8 @@ impl Subscriptions for FakeSubscriptions {
         &self,
         request: Request<CreateSubscriptionRequest>,
     ) -> Result<Response<CreateSubscriptionResponse>, Status> {
-        let definition = request.into_inner().definition.expect("a definition");
+        let request = request.into_inner();
+        let definition = request.definition.expect("a definition");
         let mut state = self.changing("Create")?;
         if let Some(existing) = state.subscriptions.get(&definition.name) {
             let stored = existing.definition.clone().unwrap_or_default();
@@ -132,6 +139,9 @@ impl Subscriptions for FakeSubscriptions {
                 subscription,
                 ..Default::default()
             }));
+        }
+        if state.has_removed_events && !request.accept_incomplete {
+            return Err(Reason::EventsMissing.plain("The subscription would lack events."));
         }
         let subscription = Some(state.put(definition));
         Ok(Response::new(CreateSubscriptionResponse {

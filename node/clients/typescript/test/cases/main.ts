@@ -277,12 +277,16 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
       const convert = find(CONVERSIONS, value);
       return decide(value, every, (saved) => (saved as never[]).map(convert));
     },
-    create: async (...words) => (await store.createSubscription(name, { stream: name }, parseSettings(words))).created,
+    create: async (...words) => {
+      const options = words[0] === "incomplete" ? { acceptIncomplete: true } : parseSettings(words);
+      return (await store.createSubscription(name, { stream: name }, options)).created;
+    },
     update: async (...words) => {
       const { subscription } = await store.updateSubscription(name, parseSettings(words));
       return [subscription?.definition?.ackTimeoutMs, subscription?.definition?.maxRetries];
     },
-    reset: (to) => store.resetSubscription(name, to === "start" ? to : Number(to)),
+    reset: (to, mode) =>
+      store.resetSubscription(name, to === "start" ? to : Number(to), { acceptIncomplete: mode === "incomplete" }),
     replay: (none) => store.replayParked(name, { positions: none ? [] : undefined }),
     parked,
     consume: (handler, extendForMs) => consume(handler, extendForMs),

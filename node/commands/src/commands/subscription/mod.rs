@@ -84,6 +84,9 @@ struct Create {
     /// Read the definition from a file of YAML or JSON, as `get --output json` prints it; - is standard input.
     #[arg(long, value_name = "FILE", conflicts_with_all = DEFINITION)]
     file: Option<String>,
+    /// Succeed although selected events from the start on are removed, or the start is after the end of the store.
+    #[arg(long)]
+    accept_incomplete: bool,
     #[command(flatten)]
     definition: DefinitionArgs,
 }
@@ -162,6 +165,9 @@ struct Reset {
     /// The version of the next event to deliver. Only for a subscription of one stream.
     #[arg(long, value_name = "VERSION", conflicts_with = "to")]
     to_version: Option<u64>,
+    /// Succeed although selected events from the start on are removed, or the start is after the end of the store.
+    #[arg(long)]
+    accept_incomplete: bool,
 }
 
 #[derive(Debug, clap::Args)]
@@ -244,8 +250,11 @@ impl Create {
             definition
         };
         output.notices(doubts(&definition))?;
-        let request =
-            v1::CreateSubscriptionRequest { definition: Some(definition), keep_omitted_settings };
+        let request = v1::CreateSubscriptionRequest {
+            definition: Some(definition),
+            keep_omitted_settings,
+            accept_incomplete: self.accept_incomplete,
+        };
         let answer = client.create_subscription(request).await?;
         let done = if answer.created { "created" } else { "unchanged" };
         let subscription = answer.subscription.unwrap_or_default();
@@ -354,6 +363,7 @@ impl Reset {
         let request = v1::ResetSubscriptionRequest {
             subscription: Some(self.target.reference()),
             to: to.map(|Start(to)| to),
+            accept_incomplete: self.accept_incomplete,
         };
         let answer = client.reset_subscription(request).await?;
         let notice = "the reset rebuilds nothing: the reader of this subscription, such as a PostgreSQL sink, continues at \

@@ -6,18 +6,17 @@ use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_delivery::definition::Definition;
 use reckon_delivery::emitter::Order;
-use reckon_delivery::source::{Source, Start};
-use reckon_engine::engine::holds::Claim;
+use reckon_delivery::source::Start;
 use reckon_engine::engine::{
     FeatureLevel, Outcome, Parked, StateReader, SubscriptionCommand, SubscriptionState,
     SubscriptionTarget,
 };
-use reckon_requests::{admission, wire};
+use reckon_requests::wire;
 use tonic::Status;
 
 use super::SubscriptionsService;
 use super::on_leader::{Leading, decide};
-use crate::gaps::{left_out, subscription_gaps};
+use super::start::{LocatedStart, locate};
 
 /// A subscription and its state.
 #[derive(Debug, Clone)]
@@ -90,8 +89,12 @@ impl SubscriptionsService {
         let name = definition.name.clone();
         let encoded = wire::encode_definition(&definition);
         let start = start_of(&definition.start_from.unwrap_or_default());
-        let (_, left_out, doubt) =
-            if is_new { locate(&leading, definition, start).await? } else { Default::default() };
+        let located = if is_new {
+            locate(&leading, definition, start, None).await?
+        } else {
+            LocatedStart::default()
+        };
+        let LocatedStart { left_out, doubt, .. } = located.check(request.accept_incomplete)?;
         let command = SubscriptionCommand::Create { name: name.clone(), definition: encoded };
         let (state, created) = changed_state(decide(&leading, command).await?)?;
         let subscription = Some(self.describe(&name, &state).await?);
@@ -230,8 +233,10 @@ impl SubscriptionsService {
         let message = found.definition()?;
         let to = wire::start_from(request.to, message.selector.as_ref(), "to")?;
         let target = found.target();
-        let (next_position, left_out, doubt) = locate(&leading, message, start_of(&to)).await?;
-        let state = self.move_checkpoint(&leading, target, next_position).await?;
+        let located = locate(&leading, message, start_of(&to), Some(found.state.claim())).await?;
+        let LocatedStart { position, left_out, doubt } =
+            located.check(request.accept_incomplete)?;
+        let state = self.move_checkpoint(&leading, target, position).await?;
         let subscription = Some(self.describe(&found.name, &state).await?);
         let has_reader = self.emitters(&leading.member).has_reader(&state).await;
         Ok(v1::ResetSubscriptionResponse { subscription, left_out, doubt, has_reader })
@@ -297,28 +302,6 @@ impl SubscriptionsService {
         let (names, consumer_statuses) = consumers.into_iter().unzip();
         Ok(v1::Subscription { consumer_statuses, ..wire::subscription(state, names)? })
     }
-}
-
-/// The position of a start, and what a subscription leaves out from there on.
-async fn locate(
-    leading: &Leading,
-    definition: v1::SubscriptionDefinition,
-    start: Start,
-) -> Result<(u64, Option<v1::LeftOut>, bool), Status> {
-    let located = admission::read_state(&leading.member, leading.deadline, move |reader| {
-        let selector = match Definition::compile(definition) {
-            Ok(definition) => definition.selector,
-            Err(error) => return Ok(Err(Reason::Internal.plain(error.to_string()))),
-        };
-        let gap = subscription_gaps(reader, &selector, start)?;
-        let left_out = left_out(reader, start, gap.removed, 0);
-        Ok(Ok((
-            Source::new(selector, start).begin(&reader.with_claim(Claim::ALL))?,
-            left_out,
-            gap.doubt,
-        )))
-    });
-    located.await.flatten()
 }
 
 /// Returns the new state of a subscription, and whether the command changed it.

@@ -11,6 +11,7 @@ mod lease;
 mod on_leader;
 mod parked;
 mod pulse;
+mod start;
 mod waking;
 
 use std::sync::{Arc, OnceLock};

@@ -157,6 +157,8 @@ impl Store {
         self.check_start(&group.source()?, group.place(), true).await?;
         let request = v1::CreateSubscriptionRequest {
             definition: Some(group.definition()?),
+            // As in KurrentDB, a group starts with the events that remain.
+            accept_incomplete: true,
             ..Default::default()
         };
         match self.subscriptions.create(Request::new(request)).await {
@@ -188,7 +190,11 @@ impl Store {
         };
         group.name.explain(self.subscriptions.update(Request::new(request)).await)?;
         if group.start != before.start && subscription.checkpoint.is_none_or(|it| it.at_us == 0) {
-            let request = v1::ResetSubscriptionRequest { subscription: group.name.reference(), to };
+            let request = v1::ResetSubscriptionRequest {
+                subscription: group.name.reference(),
+                to,
+                accept_incomplete: true,
+            };
             group.name.explain(self.subscriptions.reset(Request::new(request)).await)?;
         }
         Ok(api::Empty {})

@@ -50,10 +50,10 @@ audited! {
     UnregisterSchemaRequest { event_type }
     SetEnforcementRequest { event_type, enforcement }
 
-    CreateSubscriptionRequest { definition: without_sink_secrets }
+    CreateSubscriptionRequest { definition: without_sink_secrets, accept_incomplete }
     UpdateSubscriptionRequest { definition: without_sink_secrets }
     DeleteSubscriptionRequest { subscription: as_text }
-    ResetSubscriptionRequest { subscription: as_text, to }
+    ResetSubscriptionRequest { subscription: as_text, to, accept_incomplete }
     ReplayParkedRequest { subscription: as_text }
     DiscardParkedRequest { subscription: as_text, all }
 

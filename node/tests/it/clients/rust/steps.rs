@@ -92,13 +92,14 @@ impl Steps {
                 self.say(definition.ack_timeout_ms);
                 self.say(definition.max_retries());
             }
-            ["reset", to] => {
+            ["reset", to, options @ ..] => {
                 let kind = match *to {
                     "start" => v1::start_from::Kind::Beginning(true),
                     version => v1::start_from::Kind::Version(version.parse().unwrap()),
                 };
                 let to = Some(v1::StartFrom { kind: Some(kind) });
-                let request = v1::ResetSubscriptionRequest { subscription, to };
+                let accept_incomplete = options == ["incomplete"];
+                let request = v1::ResetSubscriptionRequest { subscription, to, accept_incomplete };
                 let answer = self.client.reset_subscription(request).await?;
                 self.warn_if(answer.left_out.is_some(), "lack");
             }
@@ -239,8 +240,14 @@ impl Steps {
             selector: selects(v1::selector::Kind::Stream(self.name.clone())),
             ..Default::default()
         };
-        let definition = Some(with_settings(definition, settings));
-        let request = v1::CreateSubscriptionRequest { definition, keep_omitted_settings: true };
+        let accept_incomplete = settings == ["incomplete"];
+        let definition =
+            Some(with_settings(definition, if accept_incomplete { &[] } else { settings }));
+        let request = v1::CreateSubscriptionRequest {
+            definition,
+            keep_omitted_settings: true,
+            accept_incomplete,
+        };
         let answer = self.client.create_subscription(request).await?;
         self.say(answer.created);
         self.warn_if(answer.left_out.is_some(), "lack");

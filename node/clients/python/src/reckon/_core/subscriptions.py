@@ -60,12 +60,14 @@ class SubscriptionOperations:
         event_type: Text | None = None,
         selector: Selector | None = None,
         start: Start = "start",
+        accept_incomplete: bool = False,
         **settings: Any,
     ) -> CreateSubscriptionResponse:
         """Creates a subscription, unless it exists. By default it selects all events.
 
         `settings` are fields of `SubscriptionDefinition`, such as `pool_size` or `max_retries`. The result has
-        `created`, and `left_out` if events from the start on are removed. That is also logged as a warning.
+        `created`. If events from the start on are removed, the call fails with `EVENTS_MISSING`. With
+        `accept_incomplete`, the result has `left_out` instead.
         The later events of a key wait behind its parked event, unless `hold_key` is False.
         An existing subscription keeps the settings that the call omits. Other differences raise `AlreadyExistsError`.
         """
@@ -79,7 +81,9 @@ class SubscriptionOperations:
             selector = Selector(all=True) if is_all else Selector(stream=stream, event_type=event_type)
         start_from = _encode_subscription_start(start, selector)
         definition = _define(settings, name=check_text("name", name), selector=selector, start_from=start_from)
-        request = CreateSubscriptionRequest(definition=definition, keep_omitted_settings=True)
+        request = CreateSubscriptionRequest(
+            definition=definition, keep_omitted_settings=True, accept_incomplete=accept_incomplete
+        )
         answer = await self._caller.call(request, CreateSubscriptionResponse)
         # The protocol cannot tell "" from an omitted setting.
         if settings.get("description") == "" and answer.subscription.definition.description:
@@ -108,10 +112,14 @@ class SubscriptionOperations:
                 _report_zeros(name, settings, answer.subscription.definition)
                 return answer
 
-    async def reset_subscription(self, name: Text, to: Start) -> ResetSubscriptionResponse:
-        """Moves the checkpoint backward or forward. `to` is like `start` of `create_subscription`."""
+    async def reset_subscription(
+        self, name: Text, to: Start, *, accept_incomplete: bool = False
+    ) -> ResetSubscriptionResponse:
+        """Moves the checkpoint backward or forward. The arguments are like those of `create_subscription`."""
         selector = (await self._get_subscription(name)).definition.selector if isinstance(to, int) else Selector()
-        request = ResetSubscriptionRequest(subscription=_refer(name), to=_encode_subscription_start(to, selector))
+        request = ResetSubscriptionRequest(
+            subscription=_refer(name), to=_encode_subscription_start(to, selector), accept_incomplete=accept_incomplete
+        )
         answer = await self._caller.call(request, ResetSubscriptionResponse)
         _report_lack(name, answer.left_out, to)
         if answer.has_reader:

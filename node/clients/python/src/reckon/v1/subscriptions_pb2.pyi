@@ -91,12 +91,14 @@ class SubscriptionRef(_message.Message):
     def __init__(self, name: _Optional[str] = ..., key: _Optional[str] = ...) -> None: ...
 
 class CreateSubscriptionRequest(_message.Message):
-    __slots__ = ("definition", "keep_omitted_settings")
+    __slots__ = ("definition", "keep_omitted_settings", "accept_incomplete")
     DEFINITION_FIELD_NUMBER: _ClassVar[int]
     KEEP_OMITTED_SETTINGS_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     definition: _subscription_pb2.SubscriptionDefinition
     keep_omitted_settings: bool
-    def __init__(self, definition: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ..., keep_omitted_settings: _Optional[bool] = ...) -> None: ...
+    accept_incomplete: bool
+    def __init__(self, definition: _Optional[_Union[_subscription_pb2.SubscriptionDefinition, _Mapping]] = ..., keep_omitted_settings: _Optional[bool] = ..., accept_incomplete: _Optional[bool] = ...) -> None: ...
 
 class CreateSubscriptionResponse(_message.Message):
     __slots__ = ("subscription", "created", "left_out", "doubt")
@@ -183,12 +185,14 @@ class ExistsSubscriptionResponse(_message.Message):
     def __init__(self, exists: _Optional[bool] = ...) -> None: ...
 
 class ResetSubscriptionRequest(_message.Message):
-    __slots__ = ("subscription", "to")
+    __slots__ = ("subscription", "to", "accept_incomplete")
     SUBSCRIPTION_FIELD_NUMBER: _ClassVar[int]
     TO_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     subscription: SubscriptionRef
     to: _subscription_pb2.StartFrom
-    def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., to: _Optional[_Union[_subscription_pb2.StartFrom, _Mapping]] = ...) -> None: ...
+    accept_incomplete: bool
+    def __init__(self, subscription: _Optional[_Union[SubscriptionRef, _Mapping]] = ..., to: _Optional[_Union[_subscription_pb2.StartFrom, _Mapping]] = ..., accept_incomplete: _Optional[bool] = ...) -> None: ...
 
 class ResetSubscriptionResponse(_message.Message):
     __slots__ = ("subscription", "left_out", "doubt", "has_reader")
