@@ -56,6 +56,12 @@ spec:
           spec:
             description: Which events of a store to deliver, how, and where to.
             properties:
+              acceptIncomplete:
+                description: |-
+                  If true, the subscription is registered although selected events from its start on are removed, or its start is
+                  after the end of the store. `postgres.acceptIncomplete` implies it.
+                nullable: true
+                type: boolean
               ackTimeout:
                 default: 30s
                 description: |-
