@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 use std::mem::take;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use prost::Message as _;
 use reckon_api::v1;
@@ -12,7 +12,7 @@ use reckon_base::task;
 use reckon_engine::engine::{SubscriptionState, Subscriptions};
 use reckon_member::node::Node;
 use reckon_raft::Member;
-use tokio::sync::{Mutex, MutexGuard, oneshot};
+use tokio::sync::{Mutex, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -36,7 +36,8 @@ struct Shared {
     recorder: Recorder,
     metrics: Metrics,
     leading: Mutex<Leading>,
-    unparking: Arc<Mutex<()>>,
+    /// By the name of their subscription.
+    unparking: parking_lot::Mutex<HashMap<String, Weak<Mutex<()>>>>,
 }
 
 /// The emitters of one term.
@@ -80,7 +81,7 @@ impl Emitters {
     pub fn start(node: Node, member: Arc<Member>, interests: Interests, metrics: Metrics) -> Self {
         let recorder = Recorder::start(member.proposer().clone(), metrics.clone());
         let leading = Mutex::default();
-        let unparking = Arc::default();
+        let unparking = parking_lot::Mutex::default();
         let emitters =
             Self(Arc::new(Shared { member, interests, recorder, metrics, leading, unparking }));
         let watcher = emitters.clone();
@@ -122,7 +123,7 @@ impl Emitters {
             interests: self.0.interests.clone(),
             recorder: self.0.recorder.clone(),
             proposer: member.proposer().clone(),
-            unparking: Arc::clone(&self.0.unparking),
+            unparking: self.unparking_lock(name),
             metrics: self.0.metrics.subscriptions().clone(),
             memory: member.intake().memory().watch(),
             term,
@@ -137,9 +138,18 @@ impl Emitters {
         Ok(started)
     }
 
-    /// Excludes other replays and discards. Two of them that choose from the same parked events could reorder a key.
-    pub async fn lock_unparking(&self) -> MutexGuard<'_, ()> {
-        self.0.unparking.lock().await
+    /// Excludes other replays and discards of a subscription. Two that choose from the same events could reorder a key.
+    pub fn unparking_lock(&self, name: &str) -> Arc<Mutex<()>> {
+        let mut locks = self.0.unparking.lock();
+        locks.get(name).and_then(Weak::upgrade).unwrap_or_else(|| {
+            // Only before the map grows, so that a call does not check all other locks.
+            if locks.len() == locks.capacity() {
+                locks.retain(|_, lock| lock.strong_count() > 0);
+            }
+            let lock = Arc::default();
+            locks.insert(name.to_owned(), Arc::downgrade(&lock));
+            lock
+        })
     }
 
     /// The emitter of a subscription, if one runs.

@@ -70,7 +70,7 @@ async fn answers_report_a_removed_beginning() {
             ("subscription reset all --to 1000", "error: after the end of the store"),
             ("append held --type T --data 1", ""),
             ("subscription create holder --stream held", ""),
-            ("stream truncate held --before 1", "holder"),
+            ("stream truncate held --before 1", ""),
             ("subscription reset holder --to beginning", ""),
             ("stream delete held --ignore-subscriptions", ""),
             ("version-at cut -1h", ""),

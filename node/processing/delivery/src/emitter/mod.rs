@@ -46,7 +46,7 @@ pub struct Context {
     pub interests: Interests,
     pub recorder: Recorder,
     pub proposer: Proposer,
-    /// See [`crate::emitters::Emitters::lock_unparking`].
+    /// See [`crate::emitters::Emitters::unparking_lock`].
     pub unparking: Arc<Mutex<()>>,
     pub metrics: SubscriptionMetrics,
     /// The memory pressure of this node.

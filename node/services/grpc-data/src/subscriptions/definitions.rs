@@ -249,7 +249,7 @@ impl SubscriptionsService {
         target: SubscriptionTarget,
         next_position: u64,
     ) -> Result<Arc<SubscriptionState>, Status> {
-        let _exclusive = self.lock_unparking(leading).await?;
+        let _exclusive = self.lock_unparking(leading, &target.name).await?;
         let before = find_by_name(&leading.member.reader(), &target.name)?;
         let command = SubscriptionCommand::Reset { target, next_position };
         let (state, _) = changed_state(self.change(leading, &before.name, command).await?)?;

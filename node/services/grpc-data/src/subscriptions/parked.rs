@@ -15,7 +15,7 @@ use reckon_engine::engine::{
 };
 use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::{admission, wire};
-use tokio::sync::MutexGuard;
+use tokio::sync::OwnedMutexGuard;
 use tonic::Status;
 
 use super::SubscriptionsService;
@@ -58,7 +58,8 @@ impl SubscriptionsService {
         } else {
             Requested::Positions(request.positions.into_iter().collect())
         };
-        let _exclusive = self.lock_unparking(&leading).await?;
+        let name = find(&leading.member.reader(), request.subscription.as_ref())?.name;
+        let _exclusive = self.lock_unparking(&leading, &name).await?;
         let plan = self.replay(&leading, request.subscription.as_ref(), requested).await?;
         if plan.deferred > 0 {
             return Err(too_many_replays(&plan));
@@ -81,7 +82,8 @@ impl SubscriptionsService {
             ));
         }
         let positions: BTreeSet<u64> = request.positions.into_iter().collect();
-        let _exclusive = self.lock_unparking(&leading).await?;
+        let name = find(&leading.member.reader(), request.subscription.as_ref())?.name;
+        let _exclusive = self.lock_unparking(&leading, &name).await?;
         let found = find(&leading.member.reader(), request.subscription.as_ref())?;
         let is_chosen = |it: &Parked| request.all || positions.contains(&it.position);
         let discarded = self.discard(&leading, &found, &is_chosen).await?;
@@ -94,8 +96,9 @@ impl SubscriptionsService {
     pub(super) async fn lock_unparking(
         &self,
         leading: &Leading,
-    ) -> Result<MutexGuard<'_, ()>, Status> {
-        let locking = self.emitters(&leading.member).lock_unparking();
+        name: &str,
+    ) -> Result<OwnedMutexGuard<()>, Status> {
+        let locking = self.emitters(&leading.member).unparking_lock(name).lock_owned();
         let locked = tokio::time::timeout_at(leading.deadline, locking).await;
         locked.map_err(|_elapsed| deadline_exceeded())
     }
