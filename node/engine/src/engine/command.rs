@@ -223,15 +223,29 @@ pub fn condition_of(command: &[u8]) -> Option<AppendCondition> {
 
 /// Limits the condition of an encoded append to events from a position on.
 pub fn with_condition_from(command: &Bytes, from: u64) -> Result<Bytes, CorruptCommand> {
+    with_condition_scope(command, |(_, accept_incomplete)| (from.checked_sub(1), accept_incomplete))
+}
+
+/// Clears `accept_incomplete` in the condition of an encoded append, for a store that counts no removed events yet.
+pub fn without_accept_incomplete(command: &Bytes) -> Result<Bytes, CorruptCommand> {
+    with_condition_scope(command, |(after_position, _)| (after_position, false))
+}
+
+/// Changes `after_position` and `accept_incomplete`.
+fn with_condition_scope(
+    command: &Bytes,
+    change: impl FnOnce((Option<u64>, bool)) -> (Option<u64>, bool),
+) -> Result<Bytes, CorruptCommand> {
     let mut reader = reader_after_stamp(command);
     let start = [reader.u8()?, reader.u8()?];
     debug_assert_eq!(start, [COMMAND_FORMAT_VERSION, KIND_APPEND_IF], "an append with a condition");
     let start = &command[..reader.at()];
-    let (_, accept_incomplete) = AppendCondition::read_scope(&mut reader)?;
+    let (after_position, accept_incomplete) = change(AppendCondition::read_scope(&mut reader)?);
     let rest = reader.rest();
-    let mut buf = BytesMut::with_capacity(start.len() + 1 + varint_len(from) + rest.len());
+    let scope_bytes = 1 + after_position.map_or(0, varint_len);
+    let mut buf = BytesMut::with_capacity(start.len() + scope_bytes + rest.len());
     buf.put_slice(start);
-    AppendCondition::put_scope(&mut buf, from.checked_sub(1), accept_incomplete);
+    AppendCondition::put_scope(&mut buf, after_position, accept_incomplete);
     buf.put_slice(rest);
     Ok(buf.freeze())
 }

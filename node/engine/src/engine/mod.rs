@@ -66,7 +66,7 @@ use parking_lot::RwLock;
 pub use crate::storage::LogPosition;
 pub use command::{
     Command, CorruptCommand, StreamAppend, StreamCheck, condition_of, level_needed,
-    with_condition_from,
+    with_condition_from, without_accept_incomplete,
 };
 pub use definition_notice::{Defined, DefinitionChange, DefinitionNotice};
 pub use error::{ApplyError, ReadError};

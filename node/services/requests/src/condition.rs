@@ -27,10 +27,13 @@ use crate::{admission, consistency, wire};
 /// Whether apply can check the command's condition without a previous check. True for a command without a condition.
 pub fn is_cheap(member: &Member, command: &[u8]) -> bool {
     let Some(condition) = engine::condition_of(command) else { return true };
-    // Such a command would be refused together with the others of its chunk.
-    let lacks_level =
-        condition.accept_incomplete && member.levels().current() < FeatureLevel::EXACT_TRACES;
+    let lacks_level = condition.accept_incomplete && !counts_removed(member);
     !lacks_level && condition.from().is_none_or(|from| member.reader().is_near_end(from))
+}
+
+/// Below this level, every condition ignores removed events, and members cannot decode `accept_incomplete`.
+fn counts_removed(member: &Member) -> bool {
+    member.levels().current() >= FeatureLevel::EXACT_TRACES
 }
 
 /// The ranges of positions in which this node has already scanned for conditions, the most recent first. A result stays
@@ -92,10 +95,14 @@ impl Conditions {
     pub async fn checked(
         &self,
         member: &Member,
-        command: Bytes,
+        mut command: Bytes,
         deadline: Instant,
     ) -> Result<Bytes, Status> {
-        let Some(condition) = engine::condition_of(&command) else { return Ok(command) };
+        let Some(mut condition) = engine::condition_of(&command) else { return Ok(command) };
+        if !counts_removed(member) {
+            condition.accept_incomplete = true;
+            command = engine::without_accept_incomplete(&command).expect("it was decoded before");
+        }
         let condition = Arc::new(condition);
         let mut verdict = self.check(member, &command, &condition, deadline).await?;
         if let Verdict::Refuse(_) = verdict {

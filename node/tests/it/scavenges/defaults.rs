@@ -7,6 +7,7 @@ use reckon_testkit::{Store, one_node, reckon};
 
 use crate::client_calls::event;
 use crate::command_table::check_commands;
+use crate::data::append;
 
 const MATCHES: &str = "error: matches the append condition; set `accept_incomplete`";
 
@@ -36,6 +37,20 @@ async fn conditions_match_hidden_and_reclaimed_events() {
     ] {
         let command = format!("append guest --type T --data 1 --if-none {condition}");
         check_commands(&store.nodes[0], &[(&command, expected)]);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn conditions_ignore_removed_events_until_the_level_rises() {
+    let (store, client) = one_node(&["updates.hold_feature_level=true"]).await;
+    let node = &store.nodes[0];
+    append(&client, "seat", vec![event("Booked", "1"), event("T", "1")]).await;
+    reckon(node, &["stream", "truncate", "seat", "--before", "1"]);
+    // The leader itself checks what is below the last seal.
+    client.checkpoint(true).await.unwrap();
+    for option in ["", " --accept-incomplete"] {
+        let command = format!("append guest --type T --data 1 --if-none type=Booked{option}");
+        check_commands(node, &[(&command, "")]);
     }
 }
 
