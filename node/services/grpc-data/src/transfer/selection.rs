@@ -58,6 +58,20 @@ struct StreamProgress {
     version: Option<u64>,
     /// The index of the first new one.
     first_new: Option<usize>,
+    has_all_ids: Option<bool>,
+}
+
+impl StreamProgress {
+    /// Reads the removed events only once.
+    fn has_all_ids(
+        &mut self,
+        reader: &StateReader,
+        stream_id: &str,
+        cut: Cut,
+    ) -> Result<bool, ReadError> {
+        let known = self.has_all_ids.map_or_else(|| cut.has_all_ids(reader, stream_id), Ok)?;
+        Ok(*self.has_all_ids.insert(known))
+    }
 }
 
 impl Candidates {
@@ -151,7 +165,9 @@ impl Candidates {
             // Apply refuses all other events, because a removal ends the preservation of versions and times.
             let is_old = event.epoch_us <= reader.preserved_until_us();
             if !is_old || event.version != v1::ImportRequest::NEXT_VERSION {
-                let is_removed = is_old && event.version < cut.first_version;
+                let is_removed = is_old
+                    && event.version < cut.first_version
+                    && !progress.has_all_ids(reader, stream_id, cut)?;
                 return Ok(if is_removed { Past::Removed } else { Past::Never });
             }
         }
@@ -161,7 +177,7 @@ impl Candidates {
             || progress.version >= last_removed
             || (cut.new_after_us < source_us && source_us <= reader.epoch_us())
             || self.preceding_version(reader, event)? >= last_removed
-            || cut.has_all_ids(reader, stream_id)?;
+            || progress.has_all_ids(reader, stream_id, cut)?;
         Ok(if is_new { Past::Never } else { Past::Unknown(cut) })
     }
 
@@ -201,11 +217,11 @@ impl Cut {
         let mut next = 0;
         while next < self.first_version {
             let last = self.first_version - 1;
-            let page = reader.read_stream(&StreamRead {
-                from: next,
-                last,
-                ..StreamRead::of(stream_id)
-            })?;
+            let read = StreamRead { from: next, last, ..StreamRead::of(stream_id) };
+            let page = match reader.read_stream(&read) {
+                Err(ReadError::VersionMissing { .. }) => return Ok(false),
+                page => page?,
+            };
             let end = next + page.events.len() as u64;
             if page.events.last().is_none_or(|event| event.version + 1 != end) {
                 return Ok(false);
