@@ -21,7 +21,7 @@ const NODE: &str = "reckon_node";
 
 /// Where each crate is below [`NODE`]. So `reckon_node::raft` also selects `reckon_raft`. A module that is not
 /// below the place of its crate names its target in each log line.
-const MODULES: [(&str, &str); 16] = [
+const MODULES: [(&str, &str); 17] = [
     ("", "reckon_base"),
     ("", "reckon_net"),
     ("", "reckon_data"),
@@ -36,6 +36,7 @@ const MODULES: [(&str, &str); 16] = [
     ("::delivery", "reckon_delivery"),
     ("::service", "reckon_requests"),
     ("::service", "reckon_grpc_data"),
+    ("::service", "reckon_grpc_transfer"),
     ("::service", "reckon_grpc_admin"),
     ("::service", "reckon_kurrentdb"),
 ];

@@ -2,18 +2,15 @@
 //! other crates, and convert the answers.
 
 mod aggregates;
-mod archives;
 mod causation;
 mod changes;
 mod gaps;
 mod links;
-mod scavenge;
 mod schemas;
 mod snapshots;
 mod stall_guard;
 mod streams;
 mod subscriptions;
-mod transfer;
 
 use std::time::Duration;
 
@@ -49,13 +46,11 @@ pub fn add_services(routes: &mut ClientRoutes, pipeline: &Pipeline, options: Opt
     let Options { subscription_health_interval, retention_interval, archives } = options;
     let (node, metrics) = (pipeline.admission.node(), pipeline.admission.metrics());
     let archiver = Archiver::new(node.environment().clone(), archives, metrics.archives().clone());
-    scavenge::ScavengeService::new(pipeline, archiver.clone(), retention_interval).add_to(routes);
-    archives::ArchivesService::new(pipeline, archiver.clone(), retention_interval).add_to(routes);
+    reckon_grpc_transfer::add_services(routes, pipeline, &archiver, retention_interval);
     aggregates::AggregatesService::new(pipeline).add_to(routes);
     causation::CausationService::new(pipeline).add_to(routes);
     schemas::SchemasService::new(pipeline).add_to(routes);
     snapshots::SnapshotsService::new(pipeline).add_to(routes);
-    transfer::TransferService::new(pipeline).add_to(routes);
     let streams = StreamsService::new(pipeline, archiver.clone());
     streams.clone().add_to(routes);
     let subscriptions = SubscriptionsService::new(pipeline, subscription_health_interval);

@@ -3,12 +3,12 @@
 
 use reckon_api::v1;
 use reckon_engine::engine::{Outcome, Removed};
+use reckon_grpc_transfer::remaining_archives;
 use reckon_requests::decide::{Decision, Effect};
 use reckon_requests::wire;
 use tonic::{Request, Status};
 
 use super::StreamsService;
-use crate::archives::remaining_archives;
 
 impl StreamsService {
     pub async fn delete(

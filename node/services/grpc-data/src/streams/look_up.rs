@@ -9,6 +9,7 @@ use reckon_base::limits;
 use reckon_base::metrics::ReadKind;
 use reckon_engine::engine::{Listing, StateReader, StreamPage};
 use reckon_engine::filter::StreamNameFilter;
+use reckon_grpc_transfer::archived_ranges;
 use reckon_raft::Member;
 use reckon_requests::callers::Caller;
 use reckon_requests::{admission, wire};
@@ -17,7 +18,6 @@ use tokio::time::Instant;
 use tonic::{Request, Status};
 
 use super::StreamsService;
-use crate::archives::archived_ranges;
 use crate::gaps::Gap;
 
 impl StreamsService {

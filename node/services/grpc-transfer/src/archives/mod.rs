@@ -8,7 +8,7 @@ mod selection;
 use std::sync::Arc;
 use std::time::Duration;
 
-pub(super) use reads::{archived_ranges, remaining_archives};
+pub use reads::{archived_ranges, remaining_archives};
 use reckon_api::v1;
 use reckon_base::supervise::supervise;
 use reckon_base::{limits, task};
