@@ -200,8 +200,9 @@ def check_removals(store, _, name):
     lacks = []
     equal(values(store.read(name, on_incomplete=lacks.append)), [2])
     equal([lack.removed.first_version for lack in lacks], [2])
+    raises(reckon.IncompleteError, lambda: store.create_subscription(name, stream=name))
     # After a slow first attempt, the retry finds the subscription.
-    answer = store.create_subscription(name, stream=name)
+    answer = store.create_subscription(name, stream=name, accept_incomplete=True)
     equal(answer.left_out.HasField("removed"), answer.created)
 
     store.call(streams_pb2.DeleteRequest(stream_id=name), streams_pb2.DeleteResponse)

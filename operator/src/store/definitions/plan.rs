@@ -263,12 +263,11 @@ impl Planner<'_> {
         removed.retain(|name| wanted.iter().all(|it| it.name != *name));
         for spec in wanted {
             let is_owned = owned.contains(&spec.name);
-            let belongs = match find_link(current, &spec.name) {
-                Some(link) => self.plan_existing_link(spec, link, is_owned),
-                None => {
-                    self.plan_new_link(spec);
-                    true
-                }
+            let belongs = if let Some(link) = find_link(current, &spec.name) {
+                self.plan_existing_link(spec, link, is_owned)
+            } else {
+                self.plan_new_link(spec);
+                true
             };
             names.extend(belongs.then(|| spec.name.clone()));
         }

@@ -20,7 +20,8 @@ pub struct FakeSubscriptions {
 struct State {
     unreachable: bool,
     refuses: bool,
-    has_removed_events: bool,
+    /// Refuses a creation without `accept_incomplete`.
+    lack: Option<Status>,
     forces_pool_size_one: bool,
     subscriptions: BTreeMap<String, Subscription>,
     health: BTreeMap<String, SubscriptionHealth>,
@@ -45,7 +46,7 @@ impl FakeSubscriptions {
 
     /// From now on every new subscription would lack events.
     pub fn remove_events(&self) {
-        self.lock().has_removed_events = true;
+        self.lock().lack = Some(Reason::EventsMissing.plain("The subscription would lack events."));
     }
 
     /// From now on stores every definition with a pool size of 1.
@@ -140,8 +141,8 @@ impl Subscriptions for FakeSubscriptions {
                 ..Default::default()
             }));
         }
-        if state.has_removed_events && !request.accept_incomplete {
-            return Err(Reason::EventsMissing.plain("The subscription would lack events."));
+        if let Some(lack) = state.lack.clone().filter(|_| !request.accept_incomplete) {
+            return Err(lack);
         }
         let subscription = Some(state.put(definition));
         Ok(Response::new(CreateSubscriptionResponse {

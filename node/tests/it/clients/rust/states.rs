@@ -85,7 +85,7 @@ impl Steps {
             }
             Err(FoldError::Incomplete { .. }) => self.say("incomplete"),
             Err(FoldError::Call(error)) if let Some(reason) = error.reason() => {
-                self.say(reason.as_str())
+                self.say(reason.as_str());
             }
             Err(error) => self.say(error),
         }
