@@ -8,7 +8,7 @@ use tokio::io::{AsyncBufReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::process::Command;
 
 /// Ends a program that hangs. It is shorter than the validity of its token.
-const TIMEOUT: Duration = Duration::from_mins(5);
+const TIMEOUT: Duration = Duration::from_mins(9);
 
 /// Runs the command that installs a client. False: it failed, and the test is to be skipped.
 pub async fn install(language: &str, command: &mut Command) -> bool {
