@@ -195,7 +195,7 @@ subscriptions:
       ackTimeout: {set: 77s, effect: "ack_timeout_ms: 77000", wrong: 1ms}
       retryBackoff.min: {set: 777ms, effect: "retry_backoff_ms_min: 777", wrong: 1h}
       retryBackoff.max: {set: 77s, effect: "retry_backoff_ms_max: 77000", wrong: 1ms}
-      holdKey: {set: true, effect: "hold_key: Some(true)", revert: KeepsEffect}
+      holdKey: {set: false, effect: "hold_key: Some(false)", revert: KeepsEffect}
       acceptIncomplete: {set: true, checked_by: start_before_removed_events_needs_consent}
       strategy: {set: DropOldest, effect: "strategy: DropOldest", wrong: Drop}
       deletionPolicy: {set: Retain, wrong: Keep, checked_by: deletion_follows_the_deletion_policy}
