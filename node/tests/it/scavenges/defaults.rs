@@ -42,7 +42,9 @@ async fn conditions_match_hidden_and_reclaimed_events() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn conditions_ignore_removed_events_until_the_level_rises() {
-    let (store, client) = one_node(&["updates.hold_feature_level=true"]).await;
+    let store = Store::start_with(1, &["updates.hold_feature_level=true"]);
+    store.ready().await;
+    let client = store.connect();
     let node = &store.nodes[0];
     append(&client, "seat", vec![event("Booked", "1"), event("T", "1")]).await;
     reckon(node, &["stream", "truncate", "seat", "--before", "1"]);
