@@ -12,7 +12,7 @@ use anyhow::Result;
 use crate::command::run;
 
 /// Kernel settings that change without a cluster.
-const VOLATILE_SETTINGS: [&str; 10] = [
+const VOLATILE_SETTINGS: [&str; 11] = [
     "fs/aio-nr",
     "fs/dentry-state",
     "fs/file-nr",
@@ -22,6 +22,8 @@ const VOLATILE_SETTINGS: [&str; 10] = [
     "kernel/ns_last_pid",
     "kernel/pty/nr",
     "kernel/random",
+    // The kernel generates it when any program first uses TCP Fast Open.
+    "net/ipv4/tcp_fastopen_key",
     "net/netfilter/nf_conntrack_count",
 ];
 
