@@ -22,8 +22,8 @@ pub fn upcast_failed(Unconverted { event, error }: &Unconverted) -> Status {
 /// The refusal of a fold or sum that would use `older` beside events of a higher version.
 pub fn mixed_schema_versions(older: &RecordedEvent, highest_version: u32) -> Status {
     let message = format!(
-        "{} has the schema version {} and needs an upcast, because other selected events have {highest_version}; set \
-         upcast, or set accept_unconverted to aggregate the events as they are stored",
+        "{} has the schema version {} and needs an upcast to {highest_version}, because other selected events have a newer \
+         form; set upcast, or set accept_unconverted to aggregate the events as they are stored",
         describe(older),
         older.event().schema_version,
     );

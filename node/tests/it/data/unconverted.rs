@@ -217,3 +217,22 @@ async fn mixed_versions_fail_only_where_they_matter() {
     assert_eq!(run(node, "aggregate a --sum amount --upcast"), "1700");
     assert_eq!(run(node, "aggregate a --sum amount --accept-unconverted"), "512");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn versions_of_different_types_are_mixed_too() {
+    let (store, _client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    for kind in ["Opened", "Paid"] {
+        let step = "1={'data':merge(event.data,{'amount':event.data.amount*100})}";
+        run(node, &format!("schema create {kind} --version 2 --upcast {step}"));
+        run(node, &format!(r#"append a --type {kind} --data {{"amount":6,"items":1}}"#));
+    }
+    assert_eq!(run(node, "aggregate a --sum amount"), "12");
+    run(node, r#"append b --type Opened --data {"amount":12,"items":1}"#);
+    run(node, r#"append b --type Paid --data {"amount":500,"items":1} --schema-version 2"#);
+    for command in ["aggregate b", "aggregate b --sum amount"] {
+        check_commands(node, &[(command, "error: MIXED_SCHEMA_VERSIONS")]);
+    }
+    assert_eq!(run(node, "aggregate b --sum items"), "2");
+    assert_eq!(run(node, "aggregate b --sum amount --upcast"), "1700");
+}

@@ -139,9 +139,9 @@ impl Upcaster {
         failure
     }
 
-    /// Whether a type has a version above the first one. Does not block.
-    pub fn has_versions(&self, event_type: &str) -> bool {
-        self.schemas.get(event_type).is_some_and(|schema| schema.current() > 1)
+    /// The highest registered version of a type; 1 without a schema. Does not block.
+    pub fn current_version(&self, event_type: &str) -> u32 {
+        self.schemas.get(event_type).map_or(1, |schema| schema.current().max(1))
     }
 
     /// Whether a step lies between two versions of a type.

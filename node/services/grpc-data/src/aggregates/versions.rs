@@ -1,7 +1,8 @@
 //! Refuses a fold or sum of stored events whose schema versions differ in a value that it uses.
 //!
 //! The aggregation notes the versions of each type. Only if a step lies between them, a second pass converts the older
-//! events, and compares them with their stored form.
+//! events, and compares them with their stored form. Versions of different types are not comparable. So beside a type that
+//! has passed a step, the events of other types are compared with their current form.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,7 +25,7 @@ pub(super) struct SeenVersions {
     of_types: BTreeMap<String, (u32, u32)>,
 }
 
-/// Compares events with their form in the highest aggregated version of their type.
+/// Compares events with their form in a higher version of their type.
 #[derive(Debug)]
 struct Comparison {
     upcaster: Upcaster,
@@ -43,21 +44,31 @@ impl SeenVersions {
         if let Some((lowest, highest)) = self.of_types.get_mut(event.event_type) {
             *lowest = version.min(*lowest);
             *highest = version.max(*highest);
-        } else if self.upcaster.has_versions(event.event_type) {
+        } else if self.upcaster.current_version(event.event_type) > 1 {
             self.of_types.insert(event.event_type.to_owned(), (version, version));
         }
     }
 
-    fn are_mixed(&self) -> bool {
-        self.of_types.values().any(|(lowest, highest)| lowest < highest)
+    fn may_be_mixed(&self) -> bool {
+        let has_several_types = self.of_types.len() > 1;
+        let mut versions = self.of_types.values();
+        versions.any(|&(lowest, highest)| lowest < highest || (has_several_types && highest > 1))
     }
 
-    /// Blocks. `None`: no step lies between the versions of any type.
+    /// Blocks. `None`: no step lies between the compared versions of any type.
     fn into_comparison(self, field: Option<Arc<str>>) -> Option<Comparison> {
+        let has_passed_step =
+            |event_type: &str, version| self.upcaster.has_step_between(event_type, 1, version);
+        let types = self.of_types.iter();
+        let newer_types =
+            types.filter(|(name, (_, higher))| has_passed_step(name, *higher)).count();
         let mut highest = BTreeMap::new();
-        for (event_type, (lower, higher)) in self.of_types {
-            if self.upcaster.has_step_between(&event_type, lower, higher) {
-                highest.insert(event_type, higher);
+        for (event_type, &(lower, mut higher)) in &self.of_types {
+            if newer_types > usize::from(has_passed_step(event_type, higher)) {
+                higher = higher.max(self.upcaster.current_version(event_type));
+            }
+            if self.upcaster.has_step_between(event_type, lower, higher) {
+                highest.insert(event_type.clone(), higher);
             }
         }
         let upcaster = self.upcaster.up_to(highest.clone());
@@ -73,7 +84,7 @@ impl Run<'_> {
         seen: SeenVersions,
         field: Option<Arc<str>>,
     ) -> Result<(), Status> {
-        if !seen.are_mixed() {
+        if !seen.may_be_mixed() {
             return Ok(());
         }
         let comparison = self.look(move |_reader| seen.into_comparison(field)).await?;
