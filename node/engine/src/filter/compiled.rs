@@ -75,6 +75,11 @@ impl Filter {
         self.failures.take()
     }
 
+    /// The number of events with erased data for which an expression could not be evaluated so far.
+    pub fn erased_failures(&self) -> u64 {
+        self.failures.erased()
+    }
+
     /// Like [`Self::take_failures`], but the count continues.
     pub(crate) fn failures(&self) -> Option<v1::FilterFailures> {
         self.failures.peek()
@@ -160,7 +165,7 @@ impl Select for Filter {
             }
         }
         if let Some(failure) = values.failure.get() {
-            self.failures.count(event.position, *failure);
+            self.failures.count(event, *failure);
         }
         Ok(holds)
     }

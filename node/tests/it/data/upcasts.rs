@@ -218,7 +218,14 @@ async fn erased_events_are_neither_upcast_nor_aggregated() {
     let events: Vec<_> = client.read_all(request).await.unwrap().try_collect().await.unwrap();
     assert_eq!((events[0].erased, events[0].schema_version, events[0].data.len()), (true, 1, 0));
     assert_eq!(events[1].data, r#"{"currency":"EUR","total":5}"#);
-    check_commands(&store.nodes[0], &[("aggregate --sum total", "error: is erased")]);
+    check_commands(
+        &store.nodes[0],
+        &[
+            ("aggregate --sum total", "error: is erased"),
+            ("aggregate --sum total --where event.data.total>1", "error: is erased"),
+            ("aggregate --sum total --where event.stream_id=='user-2'&&event.data.total>1", ""),
+        ],
+    );
     let summed = run("aggregate --sum total --accept-incomplete --output json");
     let sum: Value = serde_json::from_str(&summed).unwrap();
     assert_eq!((sum["sum"].as_u64(), sum["events"].as_u64()), (Some(5), Some(1)));

@@ -81,6 +81,7 @@ impl Run<'_> {
             };
             let (mut partial, mut outcome) = self.aggregate_pages(&events, partial).await?;
             partial.covered.filter_failures = events.take_filter_failures();
+            partial.covered.erased_events += events.hidden_by_erasure();
             if let Some(seen) = partial.versions.take().filter(|_| outcome.is_ok()) {
                 let field = partial.aggregate.only_field().map(Arc::from);
                 outcome = self.check_versions(&events, seen, field).await;

@@ -180,6 +180,14 @@ impl Events {
         }
     }
 
+    /// The number of events that the filter may have selected before their data was erased.
+    pub fn hidden_by_erasure(&self) -> u64 {
+        match &self.range {
+            Range::Stream(_) => 0,
+            Range::Store { scan, .. } => scan.filter.as_deref().map_or(0, Filter::erased_failures),
+        }
+    }
+
     /// Reads a page from a version or position on.
     pub fn page(&self, reader: &StateReader, from: u64) -> Result<Page, Status> {
         match &self.range {
