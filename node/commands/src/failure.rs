@@ -406,7 +406,8 @@ const fn hint_for_reason(reason: Reason) -> Option<&'static str> {
         Reason::CredentialsRequired => "set --token-file, RECKON_TOKEN or --certificate-file",
         Reason::StoreUnreachable => PROXY_HINT,
         Reason::DataUncovered => {
-            "--accept-uncovered lists the data; `reckon stream truncate` with --ignore-subscriptions removes old events"
+            "--accept-uncovered lists the data; `reckon stream truncate` with --ignore-subscriptions removes old events, \
+             and `reckon link delete` with --with-stream the copies of a link"
         }
         Reason::BackupIncomplete => {
             "select a point with --point id:ID, or add --accept-incomplete; `reckon backup list` shows the points"
