@@ -102,6 +102,8 @@ impl State {
             definition.pool_size = 1;
         }
         let name = definition.name.clone();
+        let existing = self.subscriptions.get(&name).and_then(|it| it.definition.as_ref());
+        definition.hold_key.get_or_insert(existing.is_none_or(SubscriptionDefinition::hold_key));
         let subscription = Subscription {
             key: format!("key-of-{name}"),
             definition: Some(filled(definition)),
