@@ -116,11 +116,10 @@ async fn preserved_import_of_other_events_is_no_repetition() {
     let (store, _client) = one_node(&[]).await;
     let node = &store.nodes[0];
     let input =
-        |kind| Input::new(&format!("stream,type,version,time\na,{kind},0,2024-01-01T00:00:00Z\n"));
-    reckon(node, &input("First").import("--preserve"));
+        |id| Input::new(&format!("stream,type,id,version,time\na,T,{id},0,2024-01-01T00:00:00Z\n"));
+    reckon(node, &input("first").import("--preserve"));
     reckon(node, &["stream", "delete", "a"]);
-    let refusal = reckon_fails(node, &input("Other").import("--preserve"));
-    assert!(!refusal.contains("1 already stored"), "{refusal}");
+    assert_has(&reckon_fails(node, &input("other").import("--preserve")), "STORE_NOT_EMPTY");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
