@@ -57,14 +57,15 @@ impl SeenVersions {
 
     /// Blocks. `None`: no step lies between the compared versions of any type.
     fn into_comparison(self, field: Option<Arc<str>>) -> Option<Comparison> {
-        let has_passed_step =
-            |event_type: &str, version| self.upcaster.has_step_between(event_type, 1, version);
-        let types = self.of_types.iter();
-        let newer_types =
-            types.filter(|(name, (_, higher))| has_passed_step(name, *higher)).count();
+        let newer_types: Vec<_> = self
+            .of_types
+            .iter()
+            .filter(|(name, (_, higher))| self.upcaster.has_step_between(name, 1, *higher))
+            .map(|(name, _)| name)
+            .collect();
         let mut highest = BTreeMap::new();
         for (event_type, &(lower, mut higher)) in &self.of_types {
-            if newer_types > usize::from(has_passed_step(event_type, higher)) {
+            if newer_types.iter().any(|newer| *newer != event_type) {
                 higher = higher.max(self.upcaster.current_version(event_type));
             }
             if self.upcaster.has_step_between(event_type, lower, higher) {
