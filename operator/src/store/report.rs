@@ -22,7 +22,7 @@ use crate::store::act;
 use crate::store::context::Context;
 use crate::store::observe::Observation;
 use crate::store::plan::{
-    Action, ClaimView, Member, Observed, Outcome, Plan, Verdict, event_time, reason, record_moves,
+    Action, ClaimView, Member, Observed, Outcome, Plan, event_time, reason, record_moves,
     standby_status, whole_seconds,
 };
 use crate::store::resources::{quantity, selector_text, wanted_size};
@@ -290,20 +290,6 @@ fn read_replica_members(observed: &Observed) -> Vec<MemberStatus> {
     membership.read_replicas.iter().map(describe).collect()
 }
 
-fn reason_and_message(
-    observed: &Observed,
-    latches: &EventStoreStatus,
-    verdict: &Verdict,
-    failure: Option<&act::Error>,
-) -> (&'static str, String) {
-    let remark = origin::remark(observed, latches).filter(|_| verdict.outcome == Outcome::Settled);
-    match (failure, remark) {
-        (Some(failure), _) => (failure.reason(), failure.to_string()),
-        (None, Some(remark)) => (verdict.reason, format!("{} {remark}", verdict.message)),
-        (None, None) => (verdict.reason, verdict.message.clone()),
-    }
-}
-
 /// The conditions. A failed action overrides the plan's verdict in `Ready`, `Reconciling` and `Stalled`.
 fn conditions(
     observed: &Observed,
@@ -312,8 +298,12 @@ fn conditions(
     failure: Option<&act::Error>,
     generation: Option<i64>,
 ) -> Vec<Condition> {
-    let (verdict, storage, level) = (&plan.verdict, &plan.storage, &plan.level);
-    let (why, message) = reason_and_message(observed, latches, verdict, failure);
+    let (storage, level) = (&plan.storage, &plan.level);
+    let verdict = origin::judge(observed, latches, &plan.verdict);
+    let (why, message) = match failure {
+        Some(failure) => (failure.reason(), failure.to_string()),
+        None => (verdict.reason, verdict.message.clone()),
+    };
     let message = message.as_str();
     let outcome = match (failure, verdict.outcome) {
         (Some(failure), _) if !failure.retryable() => Outcome::Stalled,

@@ -131,6 +131,7 @@ fn desired(subscription: &Subscription, secrets: &Secrets) -> Desired {
         store: subscription.spec.store_ref.name.clone(),
         name: definition::name(subscription),
         definition: definition(subscription),
+        accepts_incomplete: subscription.spec.accepts_incomplete(),
         sink: replicas.map(needs),
         deleting: subscription.metadata.deletion_timestamp.is_some(),
         deleted_alone: ownership::is_deleted_alone(&subscription.metadata),

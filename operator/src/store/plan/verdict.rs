@@ -12,6 +12,8 @@ pub mod reason {
     pub const RESTORING: &str = "Restoring";
     /// The backup in `spec.restoreFrom` cannot be restored.
     pub const RESTORE_FAILED: &str = "RestoreFailed";
+    /// The store uses earlier volumes instead of the backup in `spec.restoreFrom`.
+    pub const RESTORE_SKIPPED: &str = "RestoreSkipped";
     /// The pods of a standby have the newest point of its source.
     pub const STANDBY: &str = "Standby";
     /// A pod of a standby does not advance, or cannot be promoted.

@@ -7,7 +7,6 @@ use kube::runtime::events::{Event, EventType};
 use reckon_crds::{BackupStatus, EventStore, EventStoreStatus, InitialisationIntent, condition};
 use tracing::warn;
 
-use super::origin::RESTORE_SKIPPED;
 use crate::ownership;
 use crate::store::context::Context;
 use crate::store::observe::bounded;
@@ -122,14 +121,9 @@ fn describe_promotion(pod: &str, approved: &str) -> (&'static str, String) {
 }
 
 async fn announce_restore(context: &Context, store: &EventStore, latch: &Action) {
-    let event = match describe_restore(store) {
-        Some(note) => event(EventType::Normal, "Restored", latch.name(), note),
-        None if store.spec.restore_from.is_some() => {
-            event(EventType::Warning, "RestoreSkipped", latch.name(), RESTORE_SKIPPED.to_owned())
-        }
-        None => return,
-    };
-    publish(context, store, event).await;
+    if let Some(note) = describe_restore(store) {
+        publish(context, store, event(EventType::Normal, "Restored", latch.name(), note)).await;
+    }
 }
 
 /// The note about the backup from which the store was created, if any.
@@ -251,6 +245,7 @@ async fn announce_reason(
         security::LOAD_FAILED,
         security::RENEWAL_PAUSED,
         reason::NAME_TAKEN,
+        reason::RESTORE_SKIPPED,
     ];
     let type_ = if warnings.contains(&now.reason.as_str()) {
         EventType::Warning

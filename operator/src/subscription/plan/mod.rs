@@ -11,6 +11,7 @@ mod simulation;
 mod tests;
 mod verdict;
 
+use reckon_api::v1::start_from;
 use reckon_crds::DeletionPolicy;
 
 pub use observed::{Desired, Observed, Registration, SinkNeeds, SinkView, StoreView, Successors};
@@ -111,6 +112,17 @@ fn plan_registration(observed: &Observed) -> (Option<Action>, Standing) {
         }
         StoreView::Without => {
             let again = observed.status.key.is_some();
+            let start = definition.start_from.and_then(|start| start.kind);
+            if again
+                && matches!(start, Some(start_from::Kind::End(_)))
+                && !desired.accepts_incomplete
+            {
+                let message = format!(
+                    "Store {store} has lost subscription `{name}`. A new one from the end would skip the events since \
+                     its checkpoint. Create the resource again with another spec.startFrom, or set spec.acceptIncomplete."
+                );
+                return (None, Standing::stalled(reason::CHECKPOINT_LOST, message));
+            }
             let message = format!("Subscription `{name}` is being registered in store {store}.");
             let standing = Standing::working(reason::REGISTERING, message);
             return (Some(Action::Register { again }), standing);

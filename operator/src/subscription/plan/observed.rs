@@ -38,6 +38,7 @@ pub struct Successors {
 
 /// The specification of a subscription.
 #[derive(Debug, Clone, PartialEq)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent facts of the resource")]
 pub struct Desired {
     /// The name of the `EventStore`.
     pub store: String,
@@ -45,6 +46,8 @@ pub struct Desired {
     pub name: String,
     /// The definition, or why it is invalid.
     pub definition: Result<v1::SubscriptionDefinition, definition::Error>,
+    /// The subscription may be registered although it lacks events.
+    pub accepts_incomplete: bool,
     /// What the sink needs; `None` without a sink.
     pub sink: Option<SinkNeeds>,
     /// The resource is being deleted.

@@ -129,6 +129,7 @@ impl World {
                 }),
                 deleting: self.deleting,
                 deleted_alone: false,
+                accepts_incomplete: false,
                 finalizer: self.finalizer,
                 policy: self.policy,
             },

@@ -19,6 +19,7 @@ fn wanted() -> Observed {
             store: "orders".to_owned(),
             name: "billing".to_owned(),
             definition: Ok(definition_of(json!({}))),
+            accepts_incomplete: false,
             sink: None,
             deleting: false,
             deleted_alone: false,
@@ -89,6 +90,17 @@ fn lost_subscription_is_registered_again() {
     observed.status.key = Some("key".to_owned());
     let plan = check(&observed, &["Register"], Outcome::Working, reason::REGISTERING);
     assert_eq!(plan.actions, [Action::Register { again: true }]);
+}
+
+#[test]
+fn lost_subscription_from_the_end_needs_acceptance() {
+    let mut observed = wanted();
+    observed.desired.definition = Ok(definition_of(json!({ "startFrom": { "end": true } })));
+    check(&observed, &["Register"], Outcome::Working, reason::REGISTERING);
+    observed.status.key = Some("key".to_owned());
+    check(&observed, &[], Outcome::Stalled, reason::CHECKPOINT_LOST);
+    observed.desired.accepts_incomplete = true;
+    check(&observed, &["Register"], Outcome::Working, reason::REGISTERING);
 }
 
 #[test]

@@ -10,6 +10,8 @@ pub mod reason {
     pub const UPDATING: &str = "Updating";
     /// The store has a different subscription of this name.
     pub const CONFLICT: &str = "Conflict";
+    /// The store has lost the subscription, and a new one from the end would skip events.
+    pub const CHECKPOINT_LOST: &str = "CheckpointLost";
     /// An older resource specifies the same subscription.
     pub const NAME_TAKEN: &str = "NameTaken";
     /// The specification is invalid.

@@ -88,10 +88,15 @@ async fn restore_to_used_volumes_is_reported_as_skipped() {
     let new = original().await.restore_objects(&[CLAIMS]).await;
     new.server.change(STORE, |store| store["spec"]["restoreFrom"] = json!({ "url": "s3://old" }));
     new.nodes.form(0, "original", "volume-0-0".to_owned());
-    new.reconcile_until("the store is ready", Cluster::ready).await;
+    let is_skipped =
+        |it: &Cluster| it.condition("Stalled").is_some_and(|it| it["reason"] == "RestoreSkipped");
+    new.reconcile_until("the store is stalled", is_skipped).await;
+    assert!(!new.ready());
     assert!(new.nodes.backups.restored().is_empty());
     assert!(new.condition("Ready").unwrap().to_string().contains("Nothing was restored"));
     new.expect_events(&["RestoreSkipped"]);
+    new.server.change(STORE, |store| store["spec"]["restoreFrom"] = Value::Null);
+    new.reconcile_until("the store is ready", Cluster::ready).await;
 }
 
 #[tokio::test]

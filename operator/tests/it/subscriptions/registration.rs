@@ -87,6 +87,19 @@ async fn numbers_are_written_once_per_interval() {
 }
 
 #[tokio::test]
+async fn lost_subscription_from_the_end_stays_stalled() {
+    let cluster = Cluster::new().await;
+    cluster.subscribe(json!({ "startFrom": { "end": true } }));
+    cluster.settle().await;
+    cluster.subscriptions().forget("billing");
+    for _ in 0..2 {
+        cluster.settle().await;
+        cluster.expect("Stalled", "True", "CheckpointLost");
+    }
+    assert_eq!(cluster.subscriptions().changes(), ["Create"]);
+}
+
+#[tokio::test]
 async fn changes_in_the_store_are_reverted() {
     let cluster = Cluster::new().await;
     cluster.subscribe(json!({}));
