@@ -69,6 +69,35 @@ async fn peek_changes_nothing_and_shows_pending_events() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn failed_upcast_of_processed_event_is_passed() {
+    let (store, client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    for line in [
+        r#"append a --type Paid --data {"euros":1}"#,
+        "append b --type Paid --data {}",
+        r#"append c --type Paid --data {"euros":3}"#,
+        "schema create Paid --version 2 --upcast 1={'data':event.data.euros*100}",
+    ] {
+        reckon(node, &line.split(' ').collect::<Vec<_>>());
+    }
+    create(&client, all_events("mail")).await.unwrap();
+    let mut consumer = TestConsumer::connect(&client, "mail").await;
+    for _ in 0..3 {
+        let delivery = consumer.next().await;
+        if stream_version(&delivery).0 == "b" {
+            consumer.ack(&delivery);
+        }
+    }
+    eventually("the acknowledgement is stored", || async {
+        (fields(node, "subscription peek mail", "stream") == ["a", "c"]).then_some(())
+    })
+    .await;
+    for line in ["subscription peek mail --upcast", "subscription peek mail --upcast --held"] {
+        assert_eq!(fields(node, line, "data"), [100, 300], "{line}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replayed_events_count_as_lag_once() {
     let (store, client) = one_node(&[]).await;
     let node = &store.nodes[0];

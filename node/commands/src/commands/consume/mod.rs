@@ -3,6 +3,7 @@
 mod exec;
 
 use std::cell::RefCell;
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::time::Duration;
 
@@ -16,6 +17,7 @@ use crate::arguments::upcast::UpcastArgs;
 use crate::failure::Failure;
 use crate::output::events::{Shown, print};
 use crate::output::failures::Failures;
+use crate::output::words::count;
 use crate::output::{Output, print_notice, print_status_line, print_wait};
 use crate::process::{consumer_name, termination_signal};
 
@@ -53,7 +55,7 @@ pub struct Consume {
     /// End after this many deliveries. An event that is retried counts again.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     limit: Option<u64>,
-    /// End when all existing events are handled, without waiting for those that are to be retried later.
+    /// End when all existing events are handled, without waiting for retries. Fails if the command has left one unhandled.
     #[arg(long)]
     until_caught_up: bool,
     #[command(flatten)]
@@ -116,6 +118,8 @@ impl Consume {
         // A failure of this process ends the consumer. Neither the event nor the store causes it.
         let first_failure = RefCell::new(None::<Failure>);
         let output = RefCell::new(output);
+        // The positions of the events whose last attempt has failed.
+        let failed = RefCell::new(BTreeSet::new());
         let handler = async |delivery: v1::Delivery| {
             let mut failures = Failures::default();
             delivery.event.iter().for_each(|event| failures.add_event(event));
@@ -124,6 +128,12 @@ impl Consume {
                 let unable = |source| Failure::Input { name: exec.program(), source };
                 let settlement = exec.run(&delivery).await.map_err(unable)?;
                 output.borrow_mut().notices(describe_failure(&delivery, &settlement))?;
+                let position = delivery.event.map_or(0, |event| event.position);
+                if self.until_caught_up && matches!(settlement, Settlement::Retry { .. }) {
+                    failed.borrow_mut().insert(position);
+                } else {
+                    failed.borrow_mut().remove(&position);
+                }
                 return Ok(settlement);
             }
             let output = &mut **output.borrow_mut();
@@ -156,9 +166,18 @@ impl Consume {
             .await;
         match first_failure.take() {
             Some(failure) => Err(failure),
-            None => Ok(ended?),
+            None => ended.map_err(Failure::from).and_then(|()| check_handled(&failed.borrow())),
         }
     }
+}
+
+fn check_handled(failed: &BTreeSet<u64>) -> Result<(), Failure> {
+    let Some(first) = failed.first() else { return Ok(()) };
+    let events = count(failed.len() as u64, "event");
+    Err(Failure::Finding {
+        message: format!("the command has failed for {events}, first at position {first}"),
+        hint: "such events wait for a retry, or are parked: see `reckon subscription health`",
+    })
 }
 
 fn describe_overrun(delivery: v1::Delivery) -> String {

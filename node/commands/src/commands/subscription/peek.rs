@@ -114,7 +114,13 @@ impl Peek {
         checkpoint: &v1::SubscriptionCheckpoint,
         output: &mut Output,
     ) -> Result<(), Failure> {
-        let mut changes = client.follow_changes(self.to_changes_request(client, checkpoint).await?);
+        let waits = |position| {
+            position >= checkpoint.next_position
+                || checkpoint.pending.binary_search(&position).is_ok()
+        };
+        let first = *checkpoint.pending.first().unwrap_or(&checkpoint.next_position);
+        let first = (checkpoint.at_us > 0).then_some(first);
+        let mut changes = client.follow_changes(self.to_changes_request(client, first).await?);
         let mut failures = Failures::default();
         let mut notices = BTreeSet::new();
         let mut printed = 0;
@@ -123,6 +129,13 @@ impl Peek {
         while printed < self.limit {
             let next = tokio::time::timeout(client.options().deadline, changes.try_next());
             let Ok(answer) = next.await else { return Err(self.explain_timeout(client).await) };
+            if let Err(error) = &answer
+                && let Some(position) = unconverted_position(error).filter(|it| !waits(*it))
+            {
+                let request = self.to_changes_request(client, Some(position + 1)).await?;
+                changes = client.follow_changes(request);
+                continue;
+            }
             let Some(Changed::Opened(batch) | Changed::Batch(batch)) = answer? else { break };
             notices.extend(
                 batch.incomplete.then_some("some selected events are removed, and not held"),
@@ -131,9 +144,7 @@ impl Peek {
             failures.filter = failures.filter.or(batch.filter_failures);
             for change in batch.changes {
                 let Some(change_item::Kind::Event(event)) = change.kind else { continue };
-                let waits = event.position >= checkpoint.next_position
-                    || checkpoint.pending.binary_search(&event.position).is_ok();
-                if waits && printed < self.limit && last < Some(event.position) {
+                if waits(event.position) && printed < self.limit && last < Some(event.position) {
                     events::print(&event, output, Shown::Position)?;
                     failures.add_event(&event);
                     printed += 1;
@@ -149,28 +160,27 @@ impl Peek {
         self.report_end(printed, 0, checkpoint.next_position, output)
     }
 
-    /// Moves the first checkpoint of a reader to the first unprocessed event.
+    /// Moves the first checkpoint of a reader to a position. `None`: it stays at the start of the subscription.
     async fn to_changes_request(
         &self,
         client: &Client,
-        checkpoint: &v1::SubscriptionCheckpoint,
+        next_position: Option<u64>,
     ) -> Result<v1::FollowChangesRequest, Failure> {
         let mut request = v1::FollowChangesRequest {
             subscription: Some(self.target.reference()),
-            upcast: self.conversion.upcast,
-            accept_unconverted: self.conversion.accept_unconverted,
             accept_incomplete: true,
             ..Default::default()
         };
-        if checkpoint.at_us > 0
+        if let Some(next_position) = next_position
             && let Some(Changed::Opened(batch)) =
                 client.follow_changes(request.clone()).try_next().await?
             && let Some(first) = v1::ReaderCheckpoint::parse(&batch.checkpoint)
         {
-            let next_position = *checkpoint.pending.first().unwrap_or(&checkpoint.next_position);
             request.checkpoint =
                 v1::ReaderCheckpoint { next_position, start_from: None, ..first }.to_text();
         }
+        request.upcast = self.conversion.upcast;
+        request.accept_unconverted = self.conversion.accept_unconverted;
         Ok(request)
     }
 
