@@ -121,7 +121,7 @@ fn impossible_append() -> AppendRequest {
         expectation: Some(Expect::StreamExists.to_message()),
         events: vec![event],
     };
-    AppendRequest { appends: vec![append], condition: None }
+    AppendRequest { appends: vec![append], condition: None, history: None }
 }
 
 /// Reads all events until the task is aborted. Errors are those of a busy store.

@@ -209,7 +209,7 @@ pub struct Partition {
 pub struct FilterFailures {
     #[prost(uint64, tag = "1")]
     pub events: u64,
-    /// How many of them lack a field that the expression reads. In the others, a value has another type or is invalid.
+    /// How many of them lack a field that the expression reads, or have null there. In the others, a value has another type or is invalid.
     #[prost(uint64, tag = "2")]
     pub missing_fields: u64,
     /// The position of the first one that the node examined.
@@ -2994,6 +2994,11 @@ pub struct AppendRequest {
     /// these checks. Absent: no condition.
     #[prost(message, optional, tag = "2")]
     pub condition: ::core::option::Option<AppendCondition>,
+    /// Refuses the append with HISTORY_CHANGED unless the store's history has this number; the refusal has the right one as
+    /// `history`. It is 0 until a restore, promotion or recovery raises it by more than the positions that these can lose.
+    /// So a position plus this number identifies an event also across them. Ignored below feature level 10.
+    #[prost(uint64, optional, tag = "3")]
+    pub history: ::core::option::Option<u64>,
 }
 /// The append is refused if an event matches (a dynamic consistency boundary). Truncated and scavenged events match too,
 /// but not those of deleted streams. EVENTS_MISSING: the store cannot tell whether a removed event matches.
@@ -3250,6 +3255,9 @@ pub struct UpcastRevision {
     /// Depends only on the current version and the steps. Empty: the type has no version above 1.
     #[prost(string, tag = "2")]
     pub revision: ::prost::alloc::string::String,
+    /// When the newest version with this revision was registered, in microseconds since 1970 UTC. 0: the revision is empty.
+    #[prost(uint64, tag = "3")]
+    pub registered_at_us: u64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ReadAllRequest {
@@ -16471,8 +16479,26 @@ pub struct ImportRequest {
     /// Stores a new event although its stream has one that follows it in this request.
     #[prost(bool, tag = "7")]
     pub accept_out_of_order: bool,
+    /// By stream, the first entry that an answer to this source has had. An event that is stored with one of these versions
+    /// is refused, because it proves that the source has another order. At most 1,000 entries.
+    #[prost(btree_map = "string, message", tag = "8")]
+    pub overtaken_versions: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        OvertakenVersions,
+    >,
+    /// An earlier answer to this source has counted events as already stored.
+    #[prost(bool, tag = "9")]
+    pub follows_stored_events: bool,
 }
+/// The versions of a stream that precede an imported event, although the source has not had them before it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct OvertakenVersions {
+    #[prost(uint64, tag = "1")]
+    pub first: u64,
+    #[prost(uint64, tag = "2")]
+    pub last: u64,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ImportResponse {
     /// The number of events that this request has stored.
     #[prost(uint64, tag = "1")]
@@ -16486,6 +16512,12 @@ pub struct ImportResponse {
     /// The part of `skipped` that the store has removed since.
     #[prost(uint64, tag = "4")]
     pub removed: u64,
+    /// By stream. Pass them on in the later requests of the same source.
+    #[prost(btree_map = "string, message", tag = "5")]
+    pub overtaken_versions: ::prost::alloc::collections::BTreeMap<
+        ::prost::alloc::string::String,
+        OvertakenVersions,
+    >,
 }
 /// Generated client implementations.
 pub mod transfer_client {

@@ -235,7 +235,7 @@ reasons! {
     /// A standby has replaced the store, which is closed. The request was not executed; send it to the new store.
     StoreReplaced = "STORE_REPLACED", Unavailable;
     /// The store lacks a change that the reader of this checkpoint has, for example after a restore, or cannot prove that
-    /// it has it; rebuild the read model.
+    /// it has it; rebuild the read model. Or an append expects another `history`.
     HistoryChanged = "HISTORY_CHANGED", DataLoss;
     /// The checkpoint is of a subscription with another selector or partition.
     SelectorChanged = "SELECTOR_CHANGED", FailedPrecondition;

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::v1;
+
 /// Stands for the event types of a state whose types are not recorded.
 pub const ALL_TYPES: &str = "$all";
 /// Half of the metadata of a snapshot.
@@ -11,6 +13,9 @@ const RECORD_BYTES_MAX: usize = 32 * 1024;
 
 /// The revisions of upcasts, by event type. Empty text: its events were not converted. `None`: unknown.
 pub type Revisions = BTreeMap<String, Option<String>>;
+
+/// The revisions that a read reports, by event type.
+pub type ReadRevisions = BTreeMap<String, v1::UpcastRevision>;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub struct SnapshotRecord {
@@ -55,20 +60,25 @@ impl SnapshotRecord {
         self.revisions.clone().unwrap_or_else(|| of_all_types(Some(String::new())))
     }
 
-    /// Compares the record with the revisions of a read. `None`: the read does not upcast.
-    pub fn compare(&self, read: Option<&BTreeMap<String, String>>) -> Result<(), Mismatch> {
+    /// Compares the record of a snapshot from this time with the revisions of a read. `None`: the read does not upcast.
+    pub fn compare(&self, read: Option<&ReadRevisions>, saved_at_us: u64) -> Result<(), Mismatch> {
         let mut doubt = None;
         if self.revisions.is_none() && self.upcast == Some(true) && read.is_none() {
             doubt = Some("it was folded from upcast events");
         }
         for (event_type, saved) in self.folded_with() {
-            let current = read.map_or(Some(""), |read| read.get(&event_type).map(String::as_str));
+            let reported = read.and_then(|read| read.get(&event_type));
+            let current = read.map_or(Some(""), |_| reported.map(|it| it.revision.as_str()));
             match (saved.as_deref(), current) {
                 (_, None) => doubt = Some("nodes before version 0.2.5 do not report their upcasts"),
                 (saved, current) if saved == current => {}
                 (Some(_), _) if event_type != ALL_TYPES => {
                     let cause = format!("it was folded with other upcasts of {event_type}");
                     return Err(Mismatch::Certain(cause));
+                }
+                _ if reported.is_some_and(|it| it.registered_at_us > saved_at_us) => {
+                    let cause = "it does not record its upcasts, and is older than the newest one";
+                    return Err(Mismatch::Certain(cause.to_owned()));
                 }
                 _ => doubt = Some("it does not record that it was folded with the same upcasts"),
             }

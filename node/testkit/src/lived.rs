@@ -65,7 +65,10 @@ async fn add_removals(client: &Client, half: &str) {
             (0..count).map(|number| format!("past-{kind}-{half}-{number}")).collect();
         for names in names.chunks(STREAMS_PER_APPEND) {
             let appends = names.iter().map(|name| one_event(kind, name)).collect();
-            client.append(v1::AppendRequest { appends, condition: None }).await.unwrap();
+            client
+                .append(v1::AppendRequest { appends, condition: None, history: None })
+                .await
+                .unwrap();
         }
         if kind == "scavenged" {
             let request = v1::ScavengeRequest {

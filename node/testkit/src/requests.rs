@@ -30,6 +30,7 @@ pub fn append(stream: &str, event_id: &str, data: &str) -> v1::AppendRequest {
             }],
         }],
         condition: None,
+        history: None,
     }
 }
 

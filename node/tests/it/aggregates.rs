@@ -29,7 +29,7 @@ async fn append(node: &NodeProcess, stream_id: &str, data: &[&str]) -> v1::Appen
         events: data.iter().map(event).collect(),
         expectation: None,
     };
-    let request = v1::AppendRequest { appends: vec![appended], condition: None };
+    let request = v1::AppendRequest { appends: vec![appended], condition: None, history: None };
     node.streams().append(request).await.unwrap().into_inner()
 }
 

@@ -70,7 +70,7 @@ async fn append_events(
     events: Vec<v1::NewEvent>,
 ) -> Result<v1::AppendResponse, tonic::Status> {
     let append = v1::StreamAppend { stream_id: stream.to_owned(), expectation: None, events };
-    let request = v1::AppendRequest { appends: vec![append], condition: None };
+    let request = v1::AppendRequest { appends: vec![append], condition: None, history: None };
     Ok(node.streams().append(request).await?.into_inner())
 }
 

@@ -50,7 +50,7 @@ pub fn stream_exists() -> v1::Expectation {
 }
 
 pub fn append(appends: Vec<v1::StreamAppend>) -> v1::AppendRequest {
-    v1::AppendRequest { appends, condition: None }
+    v1::AppendRequest { appends, condition: None, history: None }
 }
 
 /// An append of `count` events of one type to one stream.

@@ -313,7 +313,7 @@ pub fn append_request(parts: &[Part], condition: Option<&Condition>) -> v1::Appe
         from_position: condition.after.map(|after| after + 1),
         ..v1::AppendCondition::default()
     });
-    v1::AppendRequest { appends: appends.collect(), condition }
+    v1::AppendRequest { appends: appends.collect(), condition, history: None }
 }
 
 fn new_event(id: Uuid, tag: Option<&str>) -> v1::NewEvent {

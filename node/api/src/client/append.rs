@@ -61,7 +61,8 @@ impl Client {
             expectation: Some(expect.to_message()),
             events,
         };
-        self.append(v1::AppendRequest { appends: vec![append], condition: None }).await
+        self.append(v1::AppendRequest { appends: vec![append], condition: None, history: None })
+            .await
     }
 }
 

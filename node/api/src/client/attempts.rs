@@ -139,7 +139,7 @@ mod tests {
             let event_id = Some(id.to_owned());
             let events = vec![v1::NewEvent { event_id, occurred_at_us, ..Default::default() }];
             let appends = vec![v1::StreamAppend { events, ..Default::default() }];
-            v1::AppendRequest { appends, condition: None }
+            v1::AppendRequest { appends, condition: None, history: None }
         };
         let calls = UnansweredCalls::default();
         calls.begin_append(&append("a", None)).begin_next();

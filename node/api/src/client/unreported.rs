@@ -1,8 +1,8 @@
 //! Collects what the messages of a read report beside its events, until the caller takes it.
 
-use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use crate::snapshot_record::ReadRevisions;
 use crate::v1;
 
 /// The reports that the caller has not taken yet. Clones share them.
@@ -15,8 +15,7 @@ pub(super) struct Reports {
     pub left_out: Option<v1::LeftOut>,
     pub overtaken: bool,
     pub doubt: bool,
-    /// By event type.
-    pub upcast_revisions: BTreeMap<String, String>,
+    pub upcast_revisions: ReadRevisions,
     /// A continued read has met other upcasts.
     pub has_mixed_upcasts: bool,
 }
@@ -32,9 +31,10 @@ impl Unreported {
         let mut reports = self.lock();
         reports.overtaken |= batch.overtaken;
         reports.doubt |= batch.doubt;
-        for v1::UpcastRevision { event_type, revision } in &batch.upcast_revisions {
-            let earlier = reports.upcast_revisions.insert(event_type.clone(), revision.clone());
-            reports.has_mixed_upcasts |= earlier.is_some_and(|earlier| earlier != *revision);
+        for current in &batch.upcast_revisions {
+            let earlier =
+                reports.upcast_revisions.insert(current.event_type.clone(), current.clone());
+            reports.has_mixed_upcasts |= earlier.is_some_and(|it| it.revision != current.revision);
         }
     }
 
@@ -44,6 +44,11 @@ impl Unreported {
 }
 
 impl v1::FilterFailures {
+    /// The number of events that have the fields of the expression, but with values that it cannot use.
+    pub const fn unusable_values(&self) -> u64 {
+        self.events - self.missing_fields
+    }
+
     /// Adds the failures of two parts of a scan.
     pub fn sum(earlier: Option<Self>, later: Option<Self>) -> Option<Self> {
         earlier.into_iter().chain(later).reduce(|earlier, later| Self {

@@ -141,6 +141,16 @@ fn empty_input_for_data_appends_nothing() {
 }
 
 #[test]
+fn piped_data_without_the_option_appends_nothing() {
+    let (reader, mut writer) = std::io::pipe().unwrap();
+    writer.write_all(b"{}").unwrap();
+    let append = ["append", "s", "--type", "T", "-e", &unused_address()];
+    let (code, _, stderr) = ended(reckon().args(append).stdin(reader));
+    assert_eq!(code, 2, "{stderr}");
+    assert!(stderr.contains("standard input has data"), "{stderr}");
+}
+
+#[test]
 fn failed_append_names_unread_input_and_id() {
     let append = ["append", "s", "--type", "T", "--timeout", "100ms", "-e", &unused_address()];
     let (_, _, stderr) = ended(reckon().args(append).stdin(Stdio::piped()));

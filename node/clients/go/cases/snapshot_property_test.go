@@ -106,7 +106,7 @@ func (r run) checkHistory(seed int) (replaced int) {
 		}
 		replaced += len(expected) - folded
 		if cached.SnapshotEvery == 0 {
-			options := &reckon.SaveSnapshotOptions{SchemaVersion: foldVersion}
+			options := &reckon.SaveSnapshotOptions{SchemaVersion: foldVersion, AcceptIncomplete: true}
 			must("", r.store.SaveSnapshot(ctx, r.name, uint64(len(actual)-1), actual, options))
 		}
 	}

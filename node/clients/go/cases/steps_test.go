@@ -133,7 +133,7 @@ func (r run) apply(verb string, words []string) (any, error) {
 		if !isBlank {
 			state = []any{find(values, word)}
 		}
-		return "", store.SaveSnapshot(ctx, name, 1, state, nil)
+		return "", store.SaveSnapshot(ctx, name, 1, state, &reckon.SaveSnapshotOptions{AcceptIncomplete: true})
 	case "save-raw":
 		return "", store.SaveSnapshot(ctx, name, 1, must(json.Marshal([]any{find(values, word)})), nil)
 	case "schema":

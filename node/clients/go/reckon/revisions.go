@@ -24,38 +24,43 @@ func (e uncheckedError) Error() string { return string(e) }
 // readRevisions are the revisions of one read.
 type readRevisions struct {
 	upcast   bool
-	reported revisions
+	reported map[string]*reckonv1.UpcastRevision
 	// hasChanged is true if a continued read has met other upcasts.
 	hasChanged bool
 }
 
 func (r *readRevisions) report(batch *reckonv1.EventBatch) {
 	for _, it := range batch.GetUpcastRevisions() {
-		if known := r.reported[it.EventType]; known != nil && *known != it.Revision {
+		if known := r.reported[it.EventType]; known != nil && known.Revision != it.Revision {
 			r.hasChanged = true
 		}
-		r.reported[it.EventType] = &it.Revision
+		r.reported[it.EventType] = it
 	}
 }
 
 func (r *readRevisions) get(eventType string) *string {
-	if r.upcast {
-		return r.reported[eventType]
+	if !r.upcast {
+		return new("")
 	}
-	return new("")
+	if reported := r.reported[eventType]; reported != nil {
+		return &reported.Revision
+	}
+	return nil
 }
 
 // compare returns a mismatchError, an uncheckedError or nil for the revisions of a snapshot.
-func (r *readRevisions) compare(saved revisions) (doubt error) {
+func (r *readRevisions) compare(saved revisions, savedAtUs uint64) (doubt error) {
 	for eventType, revision := range saved {
 		switch current := r.get(eventType); {
 		case current == nil:
 			doubt = uncheckedError("nodes before version 0.2.5 do not report their upcasts")
 		case isSameRevision(revision, current):
-		case revision == nil || eventType == allTypes:
-			doubt = uncheckedError("it does not record the upcasts that it was folded with; SnapshotEvery does")
-		default:
+		case revision != nil && eventType != allTypes:
 			return mismatchError("it was folded with other upcasts of " + eventType)
+		case r.reported[eventType].GetRegisteredAtUs() > savedAtUs:
+			return mismatchError("it does not record its upcasts, and is older than the newest one")
+		default:
+			doubt = uncheckedError("it does not record the upcasts that it was folded with; SnapshotEvery does")
 		}
 	}
 	return doubt

@@ -22,6 +22,8 @@ type SaveSnapshotOptions struct {
 	SchemaVersion uint32
 	// Keep deletes all snapshots of the stream except this number with the highest versions. 0: none is deleted.
 	Keep uint32
+	// AcceptIncomplete saves a state that is known to lack values or events. Keep then deletes no snapshot.
+	AcceptIncomplete bool
 }
 
 // LoadSnapshotOptions are the options of [Client.LoadSnapshot].
@@ -31,7 +33,7 @@ type LoadSnapshotOptions struct {
 }
 
 // SaveSnapshot saves the state that includes the events up to a version. It is encoded like [NewEvent.Data].
-// If the JSON does not restore the state, it warns and deletes no other snapshot, and [Decide] ignores this one.
+// A scavenge relies on the snapshot, so it refuses a state that its JSON does not restore, or that lacks events.
 func (c *Client) SaveSnapshot(
 	ctx context.Context, stream string, version uint64, state any, options *SaveSnapshotOptions,
 ) error {
@@ -57,6 +59,9 @@ func (c *Client) SaveSnapshot(
 		record.Checked = nameChecked(reflect.TypeOf(state))
 	}
 	if loss != "" {
+		if !settings.AcceptIncomplete {
+			return invalidField("state", "cannot replace its events: %s; correct that, or set AcceptIncomplete", loss)
+		}
 		warnThrottled("a snapshot cannot replace its events, so keep them", slog.String("stream", stream), "error", loss)
 		settings.Keep = 0
 	}

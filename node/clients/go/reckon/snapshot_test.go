@@ -1,6 +1,7 @@
 package reckon
 
 import (
+	"errors"
 	"testing"
 
 	"google.golang.org/grpc"
@@ -20,6 +21,10 @@ func TestLossySaveDeletesNoOtherSnapshot(t *testing.T) {
 			equal(t, request.GetKeep(), keep)
 			return call.SendMsg(&reckonv1.SaveSnapshotResponse{})
 		})
-		equal(t, client.SaveSnapshot(t.Context(), "s", 0, saved, &SaveSnapshotOptions{Keep: 1}), nil)
+		if keep == 0 {
+			equal(t, errors.Is(client.SaveSnapshot(t.Context(), "s", 0, saved, nil), ErrInvalidField), true)
+		}
+		options := &SaveSnapshotOptions{Keep: 1, AcceptIncomplete: keep == 0}
+		equal(t, client.SaveSnapshot(t.Context(), "s", 0, saved, options), nil)
 	}
 }

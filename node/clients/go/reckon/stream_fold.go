@@ -10,6 +10,8 @@ import (
 	"maps"
 	"reflect"
 	"slices"
+
+	"reckon.dev/reckon.git/node/clients/go/reckonv1"
 )
 
 // streamFold computes the state of a stream. It uses a snapshot only if that has the state that its events would give.
@@ -30,6 +32,7 @@ type streamFold[State any] struct {
 type foldStart struct {
 	included     uint64
 	revisions    revisions
+	savedAtUs    uint64
 	acceptsDoubt bool
 }
 
@@ -98,7 +101,7 @@ func (f *streamFold[State]) foldWith(ctx context.Context, snapshot Snapshot) err
 }
 
 func (f *streamFold[State]) foldIfMatching(ctx context.Context, snapshot Snapshot, record snapshotRecord) error {
-	start := foldStart{included: snapshot.Version + 1, revisions: record.Revisions}
+	start := foldStart{included: snapshot.Version + 1, revisions: record.Revisions, savedAtUs: snapshot.SavedAtUs}
 	if record.isForeign() {
 		start.revisions = unrecorded()
 	}
@@ -168,7 +171,7 @@ func (f *streamFold[State]) foldFrom(ctx context.Context, decider Decider[State]
 	f.end = 0
 	f.events = 0
 	f.revisions = revisions{}
-	f.read = readRevisions{upcast: f.Upcast, reported: revisions{}}
+	f.read = readRevisions{upcast: f.Upcast, reported: map[string]*reckonv1.UpcastRevision{}}
 	// The read begins with the last event of the snapshot, so that it reports a deletion since the loading.
 	options := ReadOptions{From: At(max(start.included, 1) - 1), Upcast: f.Upcast, AcceptUnconverted: f.AcceptUnconverted}
 	r := reading{stream: &f.stream, ReadOptions: options, revisions: &f.read}
@@ -202,7 +205,7 @@ func (f *streamFold[State]) foldFrom(ctx context.Context, decider Decider[State]
 
 // adopt compares the revisions of a snapshot with those of the read, and continues them.
 func (f *streamFold[State]) adopt(start foldStart) error {
-	err := f.read.compare(start.revisions)
+	err := f.read.compare(start.revisions, start.savedAtUs)
 	if start.acceptsDoubt && errors.As(err, new(uncheckedError)) {
 		f.warn("is used unchecked, because events are missing", err)
 	} else if err != nil {
@@ -226,7 +229,8 @@ func (f *streamFold[State]) save(ctx context.Context) error {
 	}
 	checked := nameChecked(reflect.TypeFor[State]())
 	request.Metadata = snapshotRecord{Revisions: f.revisions, Upcast: &f.Upcast, Checked: checked}.encode()
-	return f.client.sendSnapshot(ctx, f.stream, f.end-1, request, SaveSnapshotOptions{f.SnapshotSchemaVersion, snapshotsKept})
+	options := SaveSnapshotOptions{SchemaVersion: f.SnapshotSchemaVersion, Keep: snapshotsKept}
+	return f.client.sendSnapshot(ctx, f.stream, f.end-1, request, options)
 }
 
 func (f *streamFold[State]) warn(problem string, cause error) {

@@ -529,7 +529,7 @@ func (x *Partition) GetCount() uint32 {
 type FilterFailures struct {
 	state  protoimpl.MessageState `protogen:"open.v1"`
 	Events uint64                 `protobuf:"varint,1,opt,name=events,proto3" json:"events,omitempty"`
-	// How many of them lack a field that the expression reads. In the others, a value has another type or is invalid.
+	// How many of them lack a field that the expression reads, or have null there. In the others, a value has another type or is invalid.
 	MissingFields uint64 `protobuf:"varint,2,opt,name=missing_fields,json=missingFields,proto3" json:"missing_fields,omitempty"`
 	// The position of the first one that the node examined.
 	FirstPosition uint64 `protobuf:"varint,3,opt,name=first_position,json=firstPosition,proto3" json:"first_position,omitempty"`

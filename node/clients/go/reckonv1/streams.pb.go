@@ -195,7 +195,11 @@ type AppendRequest struct {
 	Appends []*StreamAppend        `protobuf:"bytes,1,rep,name=appends,proto3" json:"appends,omitempty"`
 	// Checked together with the expectations. A retry of an append that took effect returns the first result without
 	// these checks. Absent: no condition.
-	Condition     *AppendCondition `protobuf:"bytes,2,opt,name=condition,proto3" json:"condition,omitempty"`
+	Condition *AppendCondition `protobuf:"bytes,2,opt,name=condition,proto3" json:"condition,omitempty"`
+	// Refuses the append with HISTORY_CHANGED unless the store's history has this number; the refusal has the right one as
+	// `history`. It is 0 until a restore, promotion or recovery raises it by more than the positions that these can lose.
+	// So a position plus this number identifies an event also across them. Ignored below feature level 10.
+	History       *uint64 `protobuf:"varint,3,opt,name=history,proto3,oneof" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -242,6 +246,13 @@ func (x *AppendRequest) GetCondition() *AppendCondition {
 		return x.Condition
 	}
 	return nil
+}
+
+func (x *AppendRequest) GetHistory() uint64 {
+	if x != nil && x.History != nil {
+		return *x.History
+	}
+	return 0
 }
 
 // The append is refused if an event matches (a dynamic consistency boundary). Truncated and scavenged events match too,
@@ -1424,9 +1435,11 @@ type UpcastRevision struct {
 	state     protoimpl.MessageState `protogen:"open.v1"`
 	EventType string                 `protobuf:"bytes,1,opt,name=event_type,json=eventType,proto3" json:"event_type,omitempty"`
 	// Depends only on the current version and the steps. Empty: the type has no version above 1.
-	Revision      string `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Revision string `protobuf:"bytes,2,opt,name=revision,proto3" json:"revision,omitempty"`
+	// When the newest version with this revision was registered, in microseconds since 1970 UTC. 0: the revision is empty.
+	RegisteredAtUs uint64 `protobuf:"varint,3,opt,name=registered_at_us,json=registeredAtUs,proto3" json:"registered_at_us,omitempty"`
+	unknownFields  protoimpl.UnknownFields
+	sizeCache      protoimpl.SizeCache
 }
 
 func (x *UpcastRevision) Reset() {
@@ -1471,6 +1484,13 @@ func (x *UpcastRevision) GetRevision() string {
 		return x.Revision
 	}
 	return ""
+}
+
+func (x *UpcastRevision) GetRegisteredAtUs() uint64 {
+	if x != nil {
+		return x.RegisteredAtUs
+	}
+	return 0
 }
 
 type ReadAllRequest struct {
@@ -3842,10 +3862,13 @@ var File_reckon_v1_streams_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\n" +
-	"\x17reckon/v1/streams.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x14reckon/v1/keys.proto\x1a\x15reckon/v1/links.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/schemas.proto\x1a\x1creckon/v1/subscription.proto\"|\n" +
+	"\x17reckon/v1/streams.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/filter.proto\x1a\x14reckon/v1/keys.proto\x1a\x15reckon/v1/links.proto\x1a\x16reckon/v1/rights.proto\x1a\x17reckon/v1/schemas.proto\x1a\x1creckon/v1/subscription.proto\"\xa7\x01\n" +
 	"\rAppendRequest\x121\n" +
 	"\aappends\x18\x01 \x03(\v2\x17.reckon.v1.StreamAppendR\aappends\x128\n" +
-	"\tcondition\x18\x02 \x01(\v2\x1a.reckon.v1.AppendConditionR\tcondition\"\xe5\x01\n" +
+	"\tcondition\x18\x02 \x01(\v2\x1a.reckon.v1.AppendConditionR\tcondition\x12\x1d\n" +
+	"\ahistory\x18\x03 \x01(\x04H\x00R\ahistory\x88\x01\x01B\n" +
+	"\n" +
+	"\b_history\"\xe5\x01\n" +
 	"\x0fAppendCondition\x12&\n" +
 	"\x05query\x18\x01 \x01(\v2\x10.reckon.v1.QueryR\x05query\x12(\n" +
 	"\rfrom_position\x18\x03 \x01(\x04H\x00R\ffromPosition\x88\x01\x01\x12.\n" +
@@ -3930,11 +3953,12 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\x10removed_position\x18\x18 \x01(\x04H\x01R\x0fremovedPosition\x88\x01\x01\x12D\n" +
 	"\x10upcast_revisions\x18\x19 \x03(\v2\x19.reckon.v1.UpcastRevisionR\x0fupcastRevisionsB\x0e\n" +
 	"\f_continue_atB\x13\n" +
-	"\x11_removed_position\"K\n" +
+	"\x11_removed_position\"u\n" +
 	"\x0eUpcastRevision\x12\x1d\n" +
 	"\n" +
 	"event_type\x18\x01 \x01(\tR\teventType\x12\x1a\n" +
-	"\brevision\x18\x02 \x01(\tR\brevision\"\xb6\x03\n" +
+	"\brevision\x18\x02 \x01(\tR\brevision\x12(\n" +
+	"\x10registered_at_us\x18\x03 \x01(\x04R\x0eregisteredAtUs\"\xb6\x03\n" +
 	"\x0eReadAllRequest\x122\n" +
 	"\tdirection\x18\x01 \x01(\x0e2\x14.reckon.v1.DirectionR\tdirection\x12-\n" +
 	"\n" +
@@ -4357,6 +4381,7 @@ func file_reckon_v1_streams_proto_init() {
 	file_reckon_v1_rights_proto_init()
 	file_reckon_v1_schemas_proto_init()
 	file_reckon_v1_subscription_proto_init()
+	file_reckon_v1_streams_proto_msgTypes[0].OneofWrappers = []any{}
 	file_reckon_v1_streams_proto_msgTypes[1].OneofWrappers = []any{}
 	file_reckon_v1_streams_proto_msgTypes[3].OneofWrappers = []any{
 		(*AppendBatchResponse_Appended)(nil),

@@ -41,8 +41,13 @@ type ImportRequest struct {
 	AcceptIncomplete bool `protobuf:"varint,6,opt,name=accept_incomplete,json=acceptIncomplete,proto3" json:"accept_incomplete,omitempty"`
 	// Stores a new event although its stream has one that follows it in this request.
 	AcceptOutOfOrder bool `protobuf:"varint,7,opt,name=accept_out_of_order,json=acceptOutOfOrder,proto3" json:"accept_out_of_order,omitempty"`
-	unknownFields    protoimpl.UnknownFields
-	sizeCache        protoimpl.SizeCache
+	// By stream, the first entry that an answer to this source has had. An event that is stored with one of these versions
+	// is refused, because it proves that the source has another order. At most 1,000 entries.
+	OvertakenVersions map[string]*OvertakenVersions `protobuf:"bytes,8,rep,name=overtaken_versions,json=overtakenVersions,proto3" json:"overtaken_versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	// An earlier answer to this source has counted events as already stored.
+	FollowsStoredEvents bool `protobuf:"varint,9,opt,name=follows_stored_events,json=followsStoredEvents,proto3" json:"follows_stored_events,omitempty"`
+	unknownFields       protoimpl.UnknownFields
+	sizeCache           protoimpl.SizeCache
 }
 
 func (x *ImportRequest) Reset() {
@@ -124,6 +129,73 @@ func (x *ImportRequest) GetAcceptOutOfOrder() bool {
 	return false
 }
 
+func (x *ImportRequest) GetOvertakenVersions() map[string]*OvertakenVersions {
+	if x != nil {
+		return x.OvertakenVersions
+	}
+	return nil
+}
+
+func (x *ImportRequest) GetFollowsStoredEvents() bool {
+	if x != nil {
+		return x.FollowsStoredEvents
+	}
+	return false
+}
+
+// The versions of a stream that precede an imported event, although the source has not had them before it.
+type OvertakenVersions struct {
+	state         protoimpl.MessageState `protogen:"open.v1"`
+	First         uint64                 `protobuf:"varint,1,opt,name=first,proto3" json:"first,omitempty"`
+	Last          uint64                 `protobuf:"varint,2,opt,name=last,proto3" json:"last,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *OvertakenVersions) Reset() {
+	*x = OvertakenVersions{}
+	mi := &file_reckon_v1_transfer_proto_msgTypes[1]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *OvertakenVersions) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*OvertakenVersions) ProtoMessage() {}
+
+func (x *OvertakenVersions) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_transfer_proto_msgTypes[1]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use OvertakenVersions.ProtoReflect.Descriptor instead.
+func (*OvertakenVersions) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_transfer_proto_rawDescGZIP(), []int{1}
+}
+
+func (x *OvertakenVersions) GetFirst() uint64 {
+	if x != nil {
+		return x.First
+	}
+	return 0
+}
+
+func (x *OvertakenVersions) GetLast() uint64 {
+	if x != nil {
+		return x.Last
+	}
+	return 0
+}
+
 type ImportResponse struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// The number of events that this request has stored.
@@ -133,14 +205,16 @@ type ImportResponse struct {
 	// The store had only events with preserved times. After this request without `preserve`, it accepts no more of them.
 	EndedPreservation bool `protobuf:"varint,3,opt,name=ended_preservation,json=endedPreservation,proto3" json:"ended_preservation,omitempty"`
 	// The part of `skipped` that the store has removed since.
-	Removed       uint64 `protobuf:"varint,4,opt,name=removed,proto3" json:"removed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	Removed uint64 `protobuf:"varint,4,opt,name=removed,proto3" json:"removed,omitempty"`
+	// By stream. Pass them on in the later requests of the same source.
+	OvertakenVersions map[string]*OvertakenVersions `protobuf:"bytes,5,rep,name=overtaken_versions,json=overtakenVersions,proto3" json:"overtaken_versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
+	unknownFields     protoimpl.UnknownFields
+	sizeCache         protoimpl.SizeCache
 }
 
 func (x *ImportResponse) Reset() {
 	*x = ImportResponse{}
-	mi := &file_reckon_v1_transfer_proto_msgTypes[1]
+	mi := &file_reckon_v1_transfer_proto_msgTypes[2]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -152,7 +226,7 @@ func (x *ImportResponse) String() string {
 func (*ImportResponse) ProtoMessage() {}
 
 func (x *ImportResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_transfer_proto_msgTypes[1]
+	mi := &file_reckon_v1_transfer_proto_msgTypes[2]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -165,7 +239,7 @@ func (x *ImportResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ImportResponse.ProtoReflect.Descriptor instead.
 func (*ImportResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_transfer_proto_rawDescGZIP(), []int{1}
+	return file_reckon_v1_transfer_proto_rawDescGZIP(), []int{2}
 }
 
 func (x *ImportResponse) GetImported() uint64 {
@@ -196,11 +270,18 @@ func (x *ImportResponse) GetRemoved() uint64 {
 	return 0
 }
 
+func (x *ImportResponse) GetOvertakenVersions() map[string]*OvertakenVersions {
+	if x != nil {
+		return x.OvertakenVersions
+	}
+	return nil
+}
+
 var File_reckon_v1_transfer_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_transfer_proto_rawDesc = "" +
 	"\n" +
-	"\x18reckon/v1/transfer.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\x9e\x03\n" +
+	"\x18reckon/v1/transfer.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\x96\x05\n" +
 	"\rImportRequest\x12(\n" +
 	"\x06events\x18\x01 \x03(\v2\x10.reckon.v1.EventR\x06events\x12\x1a\n" +
 	"\bpreserve\x18\x02 \x01(\bR\bpreserve\x12\x1f\n" +
@@ -209,15 +290,27 @@ const file_reckon_v1_transfer_proto_rawDesc = "" +
 	"\rwhole_streams\x18\x04 \x01(\bR\fwholeStreams\x12_\n" +
 	"\x13preceding_event_ids\x18\x05 \x03(\v2/.reckon.v1.ImportRequest.PrecedingEventIdsEntryR\x11precedingEventIds\x12+\n" +
 	"\x11accept_incomplete\x18\x06 \x01(\bR\x10acceptIncomplete\x12-\n" +
-	"\x13accept_out_of_order\x18\a \x01(\bR\x10acceptOutOfOrder\x1aD\n" +
+	"\x13accept_out_of_order\x18\a \x01(\bR\x10acceptOutOfOrder\x12^\n" +
+	"\x12overtaken_versions\x18\b \x03(\v2/.reckon.v1.ImportRequest.OvertakenVersionsEntryR\x11overtakenVersions\x122\n" +
+	"\x15follows_stored_events\x18\t \x01(\bR\x13followsStoredEvents\x1aD\n" +
 	"\x16PrecedingEventIdsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
-	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\"\x8f\x01\n" +
+	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1ab\n" +
+	"\x16OvertakenVersionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
+	"\x05value\x18\x02 \x01(\v2\x1c.reckon.v1.OvertakenVersionsR\x05value:\x028\x01\"=\n" +
+	"\x11OvertakenVersions\x12\x14\n" +
+	"\x05first\x18\x01 \x01(\x04R\x05first\x12\x12\n" +
+	"\x04last\x18\x02 \x01(\x04R\x04last\"\xd4\x02\n" +
 	"\x0eImportResponse\x12\x1a\n" +
 	"\bimported\x18\x01 \x01(\x04R\bimported\x12\x18\n" +
 	"\askipped\x18\x02 \x01(\x04R\askipped\x12-\n" +
 	"\x12ended_preservation\x18\x03 \x01(\bR\x11endedPreservation\x12\x18\n" +
-	"\aremoved\x18\x04 \x01(\x04R\aremoved2`\n" +
+	"\aremoved\x18\x04 \x01(\x04R\aremoved\x12_\n" +
+	"\x12overtaken_versions\x18\x05 \x03(\v20.reckon.v1.ImportResponse.OvertakenVersionsEntryR\x11overtakenVersions\x1ab\n" +
+	"\x16OvertakenVersionsEntry\x12\x10\n" +
+	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
+	"\x05value\x18\x02 \x01(\v2\x1c.reckon.v1.OvertakenVersionsR\x05value:\x028\x012`\n" +
 	"\bTransfer\x12T\n" +
 	"\x06Import\x12\x18.reckon.v1.ImportRequest\x1a\x19.reckon.v1.ImportResponse\"\x15\xb2\x85\x1c\rstream/append\xb8\x85\x1c\x01B?\n" +
 	"\rdev.reckon.v1B\rTransferProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3"
@@ -234,23 +327,30 @@ func file_reckon_v1_transfer_proto_rawDescGZIP() []byte {
 	return file_reckon_v1_transfer_proto_rawDescData
 }
 
-var file_reckon_v1_transfer_proto_msgTypes = make([]protoimpl.MessageInfo, 3)
+var file_reckon_v1_transfer_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_reckon_v1_transfer_proto_goTypes = []any{
-	(*ImportRequest)(nil),  // 0: reckon.v1.ImportRequest
-	(*ImportResponse)(nil), // 1: reckon.v1.ImportResponse
-	nil,                    // 2: reckon.v1.ImportRequest.PrecedingEventIdsEntry
-	(*Event)(nil),          // 3: reckon.v1.Event
+	(*ImportRequest)(nil),     // 0: reckon.v1.ImportRequest
+	(*OvertakenVersions)(nil), // 1: reckon.v1.OvertakenVersions
+	(*ImportResponse)(nil),    // 2: reckon.v1.ImportResponse
+	nil,                       // 3: reckon.v1.ImportRequest.PrecedingEventIdsEntry
+	nil,                       // 4: reckon.v1.ImportRequest.OvertakenVersionsEntry
+	nil,                       // 5: reckon.v1.ImportResponse.OvertakenVersionsEntry
+	(*Event)(nil),             // 6: reckon.v1.Event
 }
 var file_reckon_v1_transfer_proto_depIdxs = []int32{
-	3, // 0: reckon.v1.ImportRequest.events:type_name -> reckon.v1.Event
-	2, // 1: reckon.v1.ImportRequest.preceding_event_ids:type_name -> reckon.v1.ImportRequest.PrecedingEventIdsEntry
-	0, // 2: reckon.v1.Transfer.Import:input_type -> reckon.v1.ImportRequest
-	1, // 3: reckon.v1.Transfer.Import:output_type -> reckon.v1.ImportResponse
-	3, // [3:4] is the sub-list for method output_type
-	2, // [2:3] is the sub-list for method input_type
-	2, // [2:2] is the sub-list for extension type_name
-	2, // [2:2] is the sub-list for extension extendee
-	0, // [0:2] is the sub-list for field type_name
+	6, // 0: reckon.v1.ImportRequest.events:type_name -> reckon.v1.Event
+	3, // 1: reckon.v1.ImportRequest.preceding_event_ids:type_name -> reckon.v1.ImportRequest.PrecedingEventIdsEntry
+	4, // 2: reckon.v1.ImportRequest.overtaken_versions:type_name -> reckon.v1.ImportRequest.OvertakenVersionsEntry
+	5, // 3: reckon.v1.ImportResponse.overtaken_versions:type_name -> reckon.v1.ImportResponse.OvertakenVersionsEntry
+	1, // 4: reckon.v1.ImportRequest.OvertakenVersionsEntry.value:type_name -> reckon.v1.OvertakenVersions
+	1, // 5: reckon.v1.ImportResponse.OvertakenVersionsEntry.value:type_name -> reckon.v1.OvertakenVersions
+	0, // 6: reckon.v1.Transfer.Import:input_type -> reckon.v1.ImportRequest
+	2, // 7: reckon.v1.Transfer.Import:output_type -> reckon.v1.ImportResponse
+	7, // [7:8] is the sub-list for method output_type
+	6, // [6:7] is the sub-list for method input_type
+	6, // [6:6] is the sub-list for extension type_name
+	6, // [6:6] is the sub-list for extension extendee
+	0, // [0:6] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_transfer_proto_init() }
@@ -266,7 +366,7 @@ func file_reckon_v1_transfer_proto_init() {
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_transfer_proto_rawDesc), len(file_reckon_v1_transfer_proto_rawDesc)),
 			NumEnums:      0,
-			NumMessages:   3,
+			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

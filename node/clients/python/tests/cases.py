@@ -280,7 +280,8 @@ class Steps:
         self.client.call(request, schemas_pb2.RegisterSchemaResponse)
 
     def save(self, value):
-        self.client.save_snapshot(self.name, 1, BLANK_STATES[value] if value in BLANK_STATES else [VALUES[value]])
+        state = BLANK_STATES[value] if value in BLANK_STATES else [VALUES[value]]
+        self.client.save_snapshot(self.name, 1, state, accept_incomplete=True)
 
     def save_raw(self, value: str) -> None:
         self.client.save_snapshot(self.name, 1, json.dumps([VALUES[value]]).encode())

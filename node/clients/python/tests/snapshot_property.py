@@ -106,5 +106,7 @@ def check_history(client, seed):
         assert repr(actual) == repr(expected), f"seed {seed}, step {step}"
         replaced += expected.version + 1 - len(folded)
         if every is None:
-            client.save_snapshot(stream, actual.version, actual.state, schema_version=fold_version)
+            client.save_snapshot(
+                stream, actual.version, actual.state, schema_version=fold_version, accept_incomplete=True
+            )
     return replaced

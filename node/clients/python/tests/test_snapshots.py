@@ -147,5 +147,8 @@ def test_upcast_changed_during_a_fold_repeats_it():
 def test_lossy_save_deletes_no_other_snapshot(state, keep):
     script = Script(LoadSnapshotResponse(), header(0), batch(0), None, SaveSnapshotResponse())
     count_events(script, from_snapshot=reckon.Snapshot.json)
-    script.store.save_snapshot("s", 0, state, keep=1)
+    if not keep:
+        with pytest.raises(reckon.InvalidArgumentError, match="cannot replace its events"):
+            script.store.save_snapshot("s", 0, state)
+    script.store.save_snapshot("s", 0, state, keep=1, accept_incomplete=not keep)
     assert script.requests[-1].keep == keep

@@ -118,7 +118,7 @@ export class DecisionSnapshots<S> {
     const state = await record.restore(this.options.restore);
     const stateDoubt = record.compare(state, this.options.upcast);
     const check = (read: ReadRevisions) => {
-      const doubt = read.compare() ?? stateDoubt;
+      const doubt = read.compare(snapshot.savedAtUs) ?? stateDoubt;
       if (doubt) onDoubt(doubt);
     };
     return { state, version: snapshot.version, revisions: record.revisions, check };

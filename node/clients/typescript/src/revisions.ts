@@ -18,7 +18,7 @@ export class UncheckedError extends Error {}
 export class ReadRevisions {
   /** A continued read has met other upcasts. */
   hasChanged = false;
-  readonly #reported = new Map<string, string>();
+  readonly #reported = new Map<string, v1.UpcastRevision>();
 
   constructor(
     private readonly upcast: boolean,
@@ -30,22 +30,24 @@ export class ReadRevisions {
   }
 
   report(revisions: readonly v1.UpcastRevision[]): void {
-    for (const { eventType, revision } of revisions) {
-      this.hasChanged ||= (this.#reported.get(eventType) ?? revision) !== revision;
-      this.#reported.set(eventType, revision);
+    for (const current of revisions) {
+      this.hasChanged ||= (this.#reported.get(current.eventType) ?? current).revision !== current.revision;
+      this.#reported.set(current.eventType, current);
     }
   }
 
   /** Throws if the snapshot was folded with other upcasts. Returns the cause if that is unknown. */
-  compare(): string | undefined {
+  compare(savedAtUs: bigint): string | undefined {
     let doubt;
     for (const [type, revision] of this.saved) {
       const current = this.#get(type);
       if (current === revision) continue;
       if (current === undefined) doubt = "nodes before version 0.2.5 do not report their upcasts";
-      else if (revision === null || type === ALL_TYPES)
-        doubt = "it does not record the upcasts that it was folded with; snapshotEvery does";
-      else throw new MismatchError(`it was folded with other upcasts of ${type}`);
+      else if (revision !== null && type !== ALL_TYPES)
+        throw new MismatchError(`it was folded with other upcasts of ${type}`);
+      else if ((this.#reported.get(type)?.registeredAtUs ?? 0n) > savedAtUs)
+        throw new MismatchError("it does not record its upcasts, and is older than the newest one");
+      else doubt = "it does not record the upcasts that it was folded with; snapshotEvery does";
     }
     return doubt;
   }
@@ -57,6 +59,6 @@ export class ReadRevisions {
   }
 
   #get(type: string): string | undefined {
-    return this.upcast ? this.#reported.get(type) : "";
+    return this.upcast ? this.#reported.get(type)?.revision : "";
   }
 }

@@ -2,7 +2,7 @@
 
 import { checkKeys, integer, invalid } from "./check.js";
 import type { Abortable, Connection } from "./connection.js";
-import { NotFoundError } from "./errors.js";
+import { InvalidArgumentError, NotFoundError } from "./errors.js";
 import { dateOf } from "./event.js";
 import * as v1 from "./gen/v1.js";
 import { decodeData, encodeData } from "./json.js";
@@ -26,6 +26,8 @@ export interface SaveSnapshotOptions extends Abortable {
   schemaVersion?: number | undefined;
   /** Deletes all but this number of the stream's newest snapshots. Default: none is deleted. */
   keep?: number | undefined;
+  /** Saves a state that is known to lack values or events, although a scavenge relies on the snapshot. */
+  acceptIncomplete?: boolean | undefined;
 }
 
 export interface LoadSnapshotOptions extends Abortable {
@@ -40,9 +42,9 @@ export async function saveSnapshot(
   state: unknown,
   options: SaveSnapshotOptions,
 ): Promise<void> {
-  checkKeys("options", options, ["schemaVersion", "keep", "signal"]);
+  checkKeys("options", options, ["schemaVersion", "keep", "acceptIncomplete", "signal"]);
   if (state === undefined) throw invalid("state", state, "a JSON value or a Uint8Array");
-  const { signal, ...settings } = options;
+  const { signal, acceptIncomplete, ...settings } = options;
   const last = integer("version", version);
   const recent = RecentFolds.of(connection);
   const revisions = recent.find(streamId, last);
@@ -52,6 +54,10 @@ export async function saveSnapshot(
     ? "its state lacks removed or erased events"
     : conversion && (await findLoss(new SnapshotRecord(request), state, conversion.restore));
   if (loss) {
+    if (!acceptIncomplete) {
+      const message = `state cannot replace its events: ${loss}; correct that, or set acceptIncomplete`;
+      throw new InvalidArgumentError(message, { values: { field: "state" } });
+    }
     warnThrottled(`a snapshot of ${streamId} cannot replace its events, so keep them`, loss);
     // An older snapshot may be the only record of removed events.
     delete request.keep;

@@ -85,7 +85,7 @@ test("renamed inner class is only a doubt", () => {
 });
 
 test("node without revisions confirms no snapshot", () => {
-  assert.match(new ReadRevisions(true, new Map([["T", ""]])).compare() ?? "", /do not report/);
+  assert.match(new ReadRevisions(true, new Map([["T", ""]])).compare(0n) ?? "", /do not report/);
 });
 
 test("upcast changed during a fold repeats it", async (t) => {
@@ -116,7 +116,8 @@ test("lossy save deletes no other snapshot", async (t) => {
   const decision = { snapshot: { schemaVersion: 1 }, initial: () => [], evolve: () => [], decide: () => [] };
   await assert.rejects(store.decide("s", decision));
   await store.saveSnapshot("s", 1, [1], { keep: 1 });
-  await store.saveSnapshot("s", 1, [new Date(0)], { keep: 1 });
+  await assert.rejects(store.saveSnapshot("s", 1, [new Date(0)]), /cannot replace its events/);
+  await store.saveSnapshot("s", 1, [new Date(0)], { keep: 1, acceptIncomplete: true });
   const kept = requests.map(({ keep }) => keep);
   assert.deepEqual(kept, [1, undefined]);
 });

@@ -5,7 +5,7 @@ use crate::output::Output;
 /// Whether removed events fail a command.
 #[derive(Debug, Clone, Copy, Default, clap::Args)]
 pub struct CompletenessArgs {
-    /// Succeed although selected events are removed.
+    /// Succeed although selected events are removed, or the filter cannot use a value.
     #[arg(long)]
     pub accept_incomplete: bool,
 }

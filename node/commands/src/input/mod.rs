@@ -39,6 +39,11 @@ pub fn is_stdin_redirected() -> bool {
     found.is_ok_and(|it| it.file_type().is_fifo() || it.is_file() && it.len() > 0)
 }
 
+/// Whether such an input has unread bytes now.
+pub fn has_waiting_input() -> bool {
+    rustix::io::ioctl_fionread(io::stdin()).is_ok_and(|bytes| bytes > 0)
+}
+
 /// Checks that the bytes are JSON and converts them to UTF-8. The store accepts any bytes, but invalid JSON on the
 /// command line is usually a quoting mistake.
 pub fn json(name: &str, bytes: &[u8]) -> Result<Vec<u8>, Failure> {

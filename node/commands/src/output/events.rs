@@ -117,6 +117,7 @@ pub(crate) async fn print_until(
                 failures.filter = following.take_filter_failures();
                 std::mem::take(&mut failures).report(output)?;
                 output.flush()?;
+                output.check_complete()?;
                 if until.caught_up {
                     return Ok(());
                 }

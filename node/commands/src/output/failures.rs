@@ -40,16 +40,22 @@ impl Failures {
         failures.events += 1;
     }
 
-    /// Prints a notice for each kind of failure.
+    /// Prints a notice for each kind of failure. A value that the filter cannot use may hide a selected event.
     pub fn report(&self, output: &mut Output) -> Result<(), Failure> {
-        self.notices().try_for_each(|notice| output.notice(&notice))
+        let mut notices = self.notices();
+        if self.filter.is_some_and(|it| it.unusable_values() > 0)
+            && let Some(of_filter) = notices.next()
+        {
+            output.report_lack(&of_filter)?;
+        }
+        notices.try_for_each(|notice| output.notice(&notice))
     }
 
     pub fn notices(&self) -> impl Iterator<Item = String> {
         let filter = self.filter.map(|it| {
             let why = match it.missing_fields {
                 0 => "a value has another type or is invalid".to_owned(),
-                missing if missing == it.events => "a field is missing; check its name, or test it with has()".to_owned(),
+                missing if missing == it.events => "a field is missing or null; check its name, or test it with has()".to_owned(),
                 missing => format!("a field is missing in {missing}, and a value has another type or is invalid in the others"),
             };
             let (events, position) = (count(it.events, "event"), it.first_position);

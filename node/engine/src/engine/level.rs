@@ -74,6 +74,8 @@ impl FeatureLevel {
     pub const LINK_UPDATES: Self = Self::EXACT_TRACES;
     /// The same level adds the time of the change to the notice about a journal that is deleted during an import.
     pub const DATED_NOTICES: Self = Self::EXACT_TRACES;
+    /// An append can expect a history.
+    pub const NUMBERED_HISTORIES: Self = Self::EXACT_TRACES;
     /// The highest level that this program supports.
     pub const NEWEST: Self = Self::EXACT_TRACES;
 

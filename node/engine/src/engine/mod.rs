@@ -231,6 +231,11 @@ impl Engine {
         &self.state.retention
     }
 
+    /// See [`Succession::last_loss_us`].
+    pub fn last_loss_us(&self) -> u64 {
+        self.state.last_loss_us()
+    }
+
     /// When the store was restored from a backup, in microseconds since 1970 UTC; 0: never.
     pub const fn restored_us(&self) -> u64 {
         self.state.restored_us

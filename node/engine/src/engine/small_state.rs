@@ -231,6 +231,10 @@ impl SmallState {
         self.succession.clone().unwrap_or_else(|| Succession::since_restore(self.restored_us))
     }
 
+    pub fn last_loss_us(&self) -> u64 {
+        self.succession.as_ref().map_or(self.restored_us, |succession| succession.last_loss_us)
+    }
+
     /// Counts appended events. `creates`: the stream did not exist before.
     pub fn count_appended(&mut self, stream_id: &str, events: u64, creates: bool) {
         if is_system_stream(stream_id) {

@@ -3,8 +3,8 @@
 
 mod error;
 mod gaps;
-mod last_ids;
 mod mend;
+mod passed_streams;
 mod report;
 
 use reckon_api::client::Error;
@@ -12,8 +12,8 @@ use reckon_api::{Client, canonical_id, v1};
 
 pub use self::error::{ImportError, SORT_HINT, Stop};
 pub use self::gaps::{GAP_TYPE, fill_gap, gap_start};
-use self::last_ids::LastIds;
 pub use self::mend::PLACEHOLDER_TYPE;
+use self::passed_streams::PassedStreams;
 pub use self::report::Report;
 use crate::findings::Finding;
 use crate::limits::{REQUEST_BYTES, REQUEST_EVENTS_MAX};
@@ -76,7 +76,7 @@ pub struct Loader<'a> {
     client: &'a Client,
     rules: Rules,
     timeline: Timeline,
-    last_ids: LastIds,
+    passed: PassedStreams,
     /// Tells the user about a single event or stream.
     notify: fn(&str),
     pub report: Report,
@@ -88,7 +88,7 @@ impl<'a> Loader<'a> {
             client,
             rules,
             timeline: Timeline::new(),
-            last_ids: LastIds::default(),
+            passed: PassedStreams::default(),
             notify,
             report: Report::default(),
         }
@@ -243,7 +243,9 @@ impl<'a> Loader<'a> {
             allow_plain: self.rules.allow_plain,
             whole_streams: versions == Versions::Whole
                 || (versions == Versions::Preserved && !has_all_versions()),
-            preceding_event_ids: self.last_ids.preceding(rows),
+            preceding_event_ids: self.passed.preceding(rows),
+            overtaken_versions: self.passed.overtaken(rows),
+            follows_stored_events: self.report.skipped > 0,
             accept_incomplete: self.rules.accept_incomplete,
             accept_out_of_order: self.rules.accept_out_of_order,
         };
@@ -251,7 +253,7 @@ impl<'a> Loader<'a> {
         self.timeline = timeline;
         // A store accepts no preserved event after a removal, so a move needs no memory for its streams.
         if versions == Versions::Assigned {
-            self.last_ids.add(rows);
+            self.passed.add(rows, &answer);
         }
         for (finding, index) in findings {
             self.report.findings.add(finding, rows[index].place);

@@ -18,6 +18,7 @@ pub struct EngineSummary {
     pub next_position: u64,
     /// The time of the newest event, microseconds since 1970 UTC.
     pub epoch_us: u64,
+    pub last_loss_us: u64,
     pub activated: bool,
     pub level: FeatureLevel,
     pub overlay_bytes: u64,
@@ -32,6 +33,7 @@ impl EngineSummary {
             streams: engine.streams(),
             next_position: engine.next_position(),
             epoch_us: engine.epoch_us(),
+            last_loss_us: engine.last_loss_us(),
             activated: engine.activated(),
             level: engine.level(),
             overlay_bytes: engine.overlay_bytes(),

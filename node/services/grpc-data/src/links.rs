@@ -96,14 +96,21 @@ impl LinksService {
             command
         });
         let command = compiling.await?;
+        let needs_all = definition.backfill && !accept_incomplete;
         if !exists {
-            check_new_link(&leading, definition, accept_incomplete).await?;
+            check_new_link(&leading, definition, needs_all).await?;
         }
         let LinkOutcome::State { state, changed } = self.propose(&leading, command).await? else {
             return Err(wire::outcome_mismatch());
         };
         let link = self.describe(&name, &state);
         let Gap { removed, doubt } = find_removed(&leading, &link, state).await?;
+        // Only the link holds its events, so a removal may have come between the check and the creation.
+        if changed && needs_all && removed.is_some() {
+            let undo = LinkCommand::Delete { name: name.clone(), with_stream: true };
+            self.propose(&leading, undo).await?;
+            return Err(wire::incomplete_backfill(&name));
+        }
         Ok(v1::CreateLinkResponse { link: Some(link), created: changed, removed, doubt })
     }
 
@@ -258,7 +265,7 @@ fn find_link(leading: &Leading, name: &str) -> Result<Arc<LinkState>, Status> {
 async fn check_new_link(
     leading: &Leading,
     definition: v1::LinkDefinition,
-    accept_incomplete: bool,
+    needs_all: bool,
 ) -> Result<(), Status> {
     let checking = read_state(&leading.member, leading.deadline, move |reader| {
         let name = definition.name.clone();
@@ -271,7 +278,6 @@ async fn check_new_link(
             return Ok(Some(wire::link_refusal(&LinkRefusal::StreamExists { name })));
         }
         // The filter does not count: it cannot be evaluated for a removed event.
-        let needs_all = definition.backfill && !accept_incomplete;
         let Some(source) = compile_source(&definition).ok().filter(|_| needs_all) else {
             return Ok(None);
         };

@@ -21,7 +21,7 @@ use crate::forward::{Route, was_forwarded};
 use crate::leading::Router;
 use crate::prepare::Preparer;
 use crate::stall::{self, GaveUp};
-use crate::{not_decided, outcome_or_status, wire};
+use crate::{history, not_decided, outcome_or_status, wire};
 
 /// The origin and the deadline of a request.
 #[derive(Debug, Clone, Copy)]
@@ -105,6 +105,9 @@ impl Executor {
         trace: Option<TraceParent>,
         dialect: wire::Dialect,
     ) -> Result<Bytes, Status> {
+        if let Some(expected) = request.history {
+            history::check(&*self.admission.open_store()?, expected)?;
+        }
         let level = || self.admission.node().member().map(|member| member.engine_summary().level);
         wire::append_command(
             request,

@@ -183,6 +183,18 @@ pub fn aggregate_of_erased(events: u64) -> Status {
     )
 }
 
+/// The refusal of an aggregation whose filter cannot use the values of some events.
+pub fn aggregate_of_failed_filter(failures: v1::FilterFailures) -> Status {
+    let events = failures.unusable_values();
+    Reason::EventsMissing.status(
+        format!(
+            "the filter cannot be evaluated for {events} of the events, because a value has another type or is invalid; \
+             test the value in the expression, or {AGGREGATE_REMEDY}"
+        ),
+        [("filter_failures", events.to_string())],
+    )
+}
+
 /// The refusal of an aggregation without a selection of events.
 pub fn no_source() -> Status {
     empty_field("events", "select the events of a stream or of all streams")

@@ -61,6 +61,17 @@ pub fn preceding_event_ids(request: &v1::ImportRequest) -> Result<BTreeMap<Strin
     request.preceding_event_ids.iter().map(parse).collect()
 }
 
+/// Checks the versions behind which the earlier requests of an import have appended.
+pub fn overtaken_versions(
+    request: &v1::ImportRequest,
+) -> Result<BTreeMap<String, v1::OvertakenVersions>, Status> {
+    let count = request.overtaken_versions.len();
+    if count > EVENTS.maximum {
+        return Err(limit_exceeded("overtaken_versions", EVENTS, count, "entries", ""));
+    }
+    Ok(request.overtaken_versions.clone())
+}
+
 /// Encodes an archived event for another stream. Encrypted data stays encrypted.
 pub fn restored_event(stream_id: &str, archived: &RecordedEvent) -> Result<ImportEvent, Status> {
     let field = || "target_stream_id".to_owned();
@@ -121,6 +132,16 @@ pub fn imported_out_of_order(index: usize, stream_id: &str, stored_id: Uuid) -> 
         ("stream", stream_id.to_owned()),
         ("later_event_id", stored_id.to_string()),
     ];
+    Reason::InvalidArgument.status(message, values)
+}
+
+/// The refusal of a stored event behind which the same import has appended one that the source has before it.
+pub fn overtaken_by_import(index: usize, stream_id: &str) -> Status {
+    let message = format!(
+        "this import has appended earlier events of stream {stream_id:?} behind this one, which was already stored; \
+         import into a store without this stream, or set accept_out_of_order (--accept-out-of-order) to keep that order"
+    );
+    let values = [("field", format!("events[{index}]")), ("stream", stream_id.to_owned())];
     Reason::InvalidArgument.status(message, values)
 }
 

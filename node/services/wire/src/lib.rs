@@ -25,9 +25,10 @@ mod tests;
 mod upcast;
 
 pub use aggregate::{
-    aggregate_incomplete, aggregate_of_erased, check_fold_from_snapshot, empty_sum_field,
-    event_reference, events_removed, invalid_initial_state, no_source, not_aggregatable,
-    outdated_snapshot, removed_without_snapshot, snapshot_not_aggregatable,
+    aggregate_incomplete, aggregate_of_erased, aggregate_of_failed_filter,
+    check_fold_from_snapshot, empty_sum_field, event_reference, events_removed,
+    invalid_initial_state, no_source, not_aggregatable, outdated_snapshot,
+    removed_without_snapshot, snapshot_not_aggregatable,
 };
 pub use answer::{append_response, event, list_response, notice, outcome_mismatch, stream_info};
 pub use append::{Dialect, append_command, attempt, batch_trace, condition_in_doubt, no_append};
@@ -40,8 +41,8 @@ pub use causation::{
 };
 pub use filter::{checked_expression, filter, stream_names};
 pub use import::{
-    import_events, imported_out_of_order, maybe_removed, not_encrypted, preceding_event_ids,
-    restored_and_removed, restored_event,
+    import_events, imported_out_of_order, maybe_removed, not_encrypted, overtaken_by_import,
+    overtaken_versions, preceding_event_ids, restored_and_removed, restored_event,
 };
 pub use key::{
     check_key_location, check_key_name, check_keys_page, check_new_key_rule, encryption_key,
@@ -80,7 +81,9 @@ pub use subscription::{
     unchangeable_difference,
 };
 use tonic::Status;
-pub use upcast::{acceptance_without_upcast, mixed_schema_versions, upcast_failed};
+pub use upcast::{
+    acceptance_without_upcast, mixed_schema_versions, unknown_schema_versions, upcast_failed,
+};
 use uuid::Uuid;
 
 const STREAM_ID: Limit = Limit { name: "stream_id_bytes_max", maximum: STREAM_ID_BYTES_MAX };

@@ -30,6 +30,18 @@ pub fn mixed_schema_versions(older: &RecordedEvent, highest_version: u32) -> Sta
     Reason::MixedSchemaVersions.status(message, identify(older))
 }
 
+/// The refusal of a fold whose snapshot may include other versions than the later events of this type.
+pub fn unknown_schema_versions(snapshot_version: u64, event_type: &str) -> Status {
+    let message = format!(
+        "the type {:?} has an upcast, and the removed events in the snapshot at version {snapshot_version} may have \
+         another form than the later ones; set upcast, or set accept_unconverted to aggregate the events as they are stored",
+        shortened(event_type)
+    );
+    let values =
+        [("event_type", event_type.to_owned()), ("snapshot_version", snapshot_version.to_string())];
+    Reason::MixedSchemaVersions.status(message, values)
+}
+
 fn describe(event: &RecordedEvent) -> String {
     format!(
         "event {} of stream {:?} (type {:?}, position {})",

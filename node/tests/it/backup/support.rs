@@ -73,7 +73,7 @@ pub fn append_request(stream: &str, data: impl Fn(u64) -> Vec<u8>) -> v1::Append
     };
     let events = (0..EVENTS_PER_APPEND).map(event).collect();
     let append = v1::StreamAppend { stream_id: stream.to_owned(), expectation: None, events };
-    v1::AppendRequest { appends: vec![append], condition: None }
+    v1::AppendRequest { appends: vec![append], condition: None, history: None }
 }
 
 /// Incompressible bytes. The same number gives the same bytes.

@@ -30,7 +30,7 @@ pub fn event(number: u128, cause: Option<&str>) -> v1::NewEvent {
 /// Appends events to one stream.
 pub async fn append(node: &NodeProcess, stream_id: &str, events: Vec<v1::NewEvent>) -> u64 {
     let append = v1::StreamAppend { stream_id: stream_id.to_owned(), expectation: None, events };
-    let request = v1::AppendRequest { appends: vec![append], condition: None };
+    let request = v1::AppendRequest { appends: vec![append], condition: None, history: None };
     node.streams().append(request).await.unwrap().into_inner().first_position
 }
 

@@ -224,7 +224,8 @@ async fn subscription_stalls_at_the_held_key_limit() {
             expectation: None,
             events: vec![event("Tested", "1")],
         });
-        let request = v1::AppendRequest { appends: appends.collect(), condition: None };
+        let request =
+            v1::AppendRequest { appends: appends.collect(), condition: None, history: None };
         store.nodes[0].streams().append(request).await.expect("an append");
     }
     create(&client, all_events("mail")).await.unwrap();

@@ -75,6 +75,36 @@ async fn first_readable_event_settles_reclaimed_ones() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn reversed_file_repeats_no_reclaimed_event() {
+    let (store, client) = one_node(&[RECLAIM_SOON]).await;
+    let node = &store.nodes[0];
+    reckon(node, &Input::new(&lines("a", 0..3)).import(""));
+    let removed = first_event(&client, "a").await;
+    reckon(node, &["stream", "truncate", "a", "--before", "1"]);
+    wait_for_reclaim(&client, removed).await;
+    let reversed = Input::new(&[2, 1, 0].map(|number| lines("a", number..number + 1)).concat());
+    assert_has(&reckon_fails(node, &reversed.import("")), "left out 1 event");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn other_order_fails_across_requests() {
+    let (store, _client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    reckon(
+        node,
+        &Input::new(&(lines("a", 1..2) + &lines("b", 0..1) + &lines("c", 0..1))).import(""),
+    );
+    let distant = |first: String, filler: &str, last: String| {
+        Input::new(&[first, lines(filler, 0..1_500), last].concat())
+    };
+    // Stored lines may follow the new ones of other streams, and their own next lines may be new.
+    let ordered = distant(lines("b", 0..1), "x", lines("c", 0..2) + &lines("b", 1..2));
+    assert_eq!(reckon(node, &ordered.import("")), "1502 imported, 2 already stored\n");
+    let unordered = distant(lines("a", 0..1), "y", lines("a", 1..2));
+    assert_has(&reckon_fails(node, &unordered.import("")), "line 1502: this import has appended");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn doubt_stops_only_its_stream() {
     let (store, client) = one_node(&[RECLAIM_SOON]).await;
     let node = &store.nodes[0];

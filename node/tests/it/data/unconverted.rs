@@ -236,3 +236,31 @@ async fn versions_of_different_types_are_mixed_too() {
     assert_eq!(run(node, "aggregate b --sum items"), "2");
     assert_eq!(run(node, "aggregate b --sum amount --upcast"), "1700");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn versions_in_a_snapshot_are_mixed_too() {
+    const FOLD: &str = "aggregate a --from-snapshot";
+    let (store, _client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    check_commands(
+        node,
+        &[
+            (
+                "schema create Paid --version 2 --upcast 1={'data':{'cents':event.data.euros*100}}",
+                "",
+            ),
+            (r#"append a --type Paid --data {"euros":12}"#, ""),
+            (r#"snapshot create a --version 0 --data {"euros":12}"#, ""),
+            (r#"append a --type Paid --data {"euros":13}"#, ""),
+            (FOLD, ""),
+            (r#"snapshot create a --version 1 --data {"euros":13}"#, ""),
+            (r#"append a --type Noted --data {"note":1}"#, ""),
+            (r#"append a --type Paid --data {"cents":500} --schema-version 2"#, ""),
+            (FOLD, "error: event 0 of stream"),
+            ("scavenge a --before 1", ""),
+            (FOLD, "error: the removed events in the snapshot at version 1"),
+            ("aggregate a --from-snapshot --to 2", ""),
+            ("aggregate a --from-snapshot --accept-unconverted", ""),
+        ],
+    );
+}

@@ -97,6 +97,24 @@ async fn metrics_count_converted_and_failed_events() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn filter_fails_only_for_unusable_values() {
+    let (store, client) = one_node(&[]).await;
+    let data = [r#"{"total":5}"#, "{}", r#"{"total":null}"#, "7"];
+    append(&client, "orders-1", data.map(|data| event("Placed", data)).to_vec()).await;
+    let check = |expected| {
+        for command in
+            ["aggregate --statistics", "count", "read-all", "follow --from 0 --until-caught-up"]
+        {
+            let command = format!("{command} --where event.data.total>1");
+            check_commands(&store.nodes[0], &[(&command, expected)]);
+        }
+    };
+    check("a field is missing or null");
+    append(&client, "orders-1", vec![event("Placed", r#"{"total":"5"}"#)]).await;
+    check("error: a value has another type");
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn answers_count_failed_upcasts_and_filters() {
     let (store, client) = one_node(&[]).await;
     let data = [r#"{"total":5}"#, "{}", r#"{"total":"5"}"#];
@@ -108,7 +126,8 @@ async fn answers_count_failed_upcasts_and_filters() {
         ("count --where event.data.total>1", "filter_failures"),
         ("any --where event.data.total>9", "filter_failures"),
     ] {
-        let arguments: Vec<_> = command.split(' ').chain(["--output", "json"]).collect();
+        let options = ["--accept-incomplete", "--output", "json"];
+        let arguments: Vec<_> = command.split(' ').chain(options).collect();
         let answer: Value = serde_json::from_str(&reckon(&store.nodes[0], &arguments)).unwrap();
         assert_eq!(answer[field], 2, "{command}");
     }
@@ -331,6 +350,8 @@ async fn aggregate_checks_the_upcasts_of_its_snapshot() {
     client.truncate(request).await.unwrap();
     save(&amount, "{}");
     assert_eq!(fold(UPCAST, "is used unchecked")["state"], amount);
+    register(&client, 3, TO_AMOUNT).await;
+    check_commands(node, &[(UPCAST, "error: older than the newest one")]);
     save(&total, UNCONVERTED);
     check_commands(node, &[(STORED, ""), (UPCAST, "error: other upcasts of Placed")]);
 }

@@ -110,7 +110,8 @@ async fn only_members_forward_metadata() {
     let events =
         vec![v1::NewEvent { event_type: api::METADATA_TYPE.to_owned(), ..Default::default() }];
     let appends = vec![v1::StreamAppend { stream_id: "$$a".to_owned(), expectation: None, events }];
-    let mut request = tonic::Request::new(v1::AppendRequest { appends, condition: None });
+    let mut request =
+        tonic::Request::new(v1::AppendRequest { appends, condition: None, history: None });
     reckon_requests::forward::mark_forwarded(&mut request);
     let status = StreamsClient::new(store.admin(0)).append(request).await.unwrap_err();
     assert!(status.message().contains("reserved for the server"), "{status:?}");

@@ -144,7 +144,7 @@ async fn append(client: &Client, streams: &[&str], events: &[v1::NewEvent]) {
         events: events.iter().map(with_id).collect(),
         expectation: None,
     });
-    let request = v1::AppendRequest { appends: appends.collect(), condition: None };
+    let request = v1::AppendRequest { appends: appends.collect(), condition: None, history: None };
     while let Err(error) = client.append(request.clone()).await {
         assert!(error.retryable(), "{error}");
     }

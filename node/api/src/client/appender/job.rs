@@ -173,7 +173,7 @@ mod tests {
     fn encoded_append_equals_embedded_message() {
         let events = vec![v1::NewEvent { event_type: "T".to_owned(), ..Default::default() }];
         let append = v1::StreamAppend { stream_id: "s".to_owned(), events, ..Default::default() };
-        let request = v1::AppendRequest { appends: vec![append], condition: None };
+        let request = v1::AppendRequest { appends: vec![append], condition: None, history: None };
         let (answer, _answered) = oneshot::channel();
         let mut job = Job::new(&request, &UnansweredCalls::default(), Instant::now(), answer);
         let sent = job.next_request(Instant::now(), Duration::from_millis(70));

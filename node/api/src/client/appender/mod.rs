@@ -81,6 +81,7 @@ impl Appender {
             expectation: Some(expect.to_message()),
             events,
         };
-        self.append(v1::AppendRequest { appends: vec![append], condition: None }).await
+        self.append(v1::AppendRequest { appends: vec![append], condition: None, history: None })
+            .await
     }
 }

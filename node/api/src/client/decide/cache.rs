@@ -176,7 +176,8 @@ impl<'a> SnapshotCache<'a> {
             return self.replay.fold_all(fold.allowed).await.map(Ok);
         };
         let doubt = matches!(on_doubt, OnDoubt::Accept);
-        match record.compare(fold.upcast.then(|| read.revisions()).as_ref()) {
+        let reported = fold.upcast.then(|| read.revisions());
+        match record.compare(reported.as_ref(), snapshot.saved_at_us) {
             Ok(()) => {}
             Err(Mismatch::Possible(cause)) if doubt => {
                 self.warn("is used unchecked, because events are missing", &cause);

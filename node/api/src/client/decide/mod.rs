@@ -144,7 +144,7 @@ fn append_request(
 ) -> v1::AppendRequest {
     let expectation = Some(version.map_or(Expect::NoStream, Expect::Version).to_message());
     let append = v1::StreamAppend { stream_id: stream_id.to_owned(), expectation, events };
-    let mut request = v1::AppendRequest { appends: vec![append], condition: None };
+    let mut request = v1::AppendRequest { appends: vec![append], condition: None, history: None };
     name_events(&mut request);
     request
 }

@@ -1,6 +1,6 @@
 //! One read of a stream, which is folded into a state.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use futures::TryStreamExt as _;
 
@@ -8,7 +8,7 @@ use super::Folded;
 use super::error::FoldError;
 use super::fold::{Allowed, AnyState, ErasedFold};
 use crate::client::{Client, Error, ReadEvents};
-use crate::snapshot_record::Revisions;
+use crate::snapshot_record::{ReadRevisions, Revisions};
 use crate::{Reason, v1};
 
 /// A fold of one stream.
@@ -39,7 +39,7 @@ impl OpenRead {
         self.rest.header().removed.is_some_and(|removed| removed.deleted)
     }
 
-    pub fn revisions(&self) -> BTreeMap<String, String> {
+    pub fn revisions(&self) -> ReadRevisions {
         self.rest.reports().upcast_revisions.clone()
     }
 }
@@ -120,7 +120,7 @@ impl Replay<'_> {
                 if !self.fold.upcast {
                     *revision = Some(String::new());
                 } else if let Some(reported) = reports.upcast_revisions.get(name) {
-                    *revision = Some(reported.clone());
+                    *revision = Some(reported.revision.clone());
                 }
             }
             revisions

@@ -77,15 +77,6 @@ def test_reader_beyond_the_store_fails(start):
         next(recorder.subscribe(last + 1_000_000))
 
 
-def test_follower_still_fails_after_store_has_grown(start, empty_url):
-    recorder = start(RECKON_ENDPOINTS=empty_url).application_recorder()
-    (last,) = recorder.insert_events(make_events(uuid4(), 1))
-    for _ in range(2):
-        with pytest.raises(DataError, match="as after a restore"):
-            pull(recorder, last + 2)
-        recorder.insert_events(make_events(uuid4(), 1, 2, 3))
-
-
 def test_foreign_event_is_reported(start, store, order, stream):
     recorder = start().application_recorder()
     ids = recorder.insert_events(make_events(order, 1))

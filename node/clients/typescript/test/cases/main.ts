@@ -256,7 +256,9 @@ function defineSteps(store: Client, name: string): Record<string, (...words: str
       return silently(store.raw.schemas.register({ eventType: name, version: 2, definition: { upcasts } }));
     },
     save: (value) =>
-      store.saveSnapshot(name, 1, value in BLANK_STATES ? find(BLANK_STATES, value) : [find(VALUES, value)]),
+      store.saveSnapshot(name, 1, value in BLANK_STATES ? find(BLANK_STATES, value) : [find(VALUES, value)], {
+        acceptIncomplete: true,
+      }),
     "save-raw": (value) => store.saveSnapshot(name, 1, new RawJson(JSON.stringify([find(VALUES, value)]))),
     decide: (value, every) => decide(value, every),
     upcast: (value, every) => decide(value, every, undefined, conversion),

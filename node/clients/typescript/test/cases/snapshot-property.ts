@@ -87,6 +87,7 @@ export async function checkHistory(store: Client, seed: number): Promise<number>
     replaced += expected.state.length - folded;
     if (!snapshotEvery)
       await store.saveSnapshot(stream, actual.state.length - 1, actual.state, {
+        acceptIncomplete: true,
         schemaVersion: snapshot.schemaVersion,
       });
   }

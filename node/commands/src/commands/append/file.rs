@@ -146,7 +146,7 @@ fn to_append_request(lines: &[NumberedLine]) -> v1::AppendRequest {
         expectation: None,
         events: lines.iter().map(|line| line.read.event.clone()).collect(),
     });
-    v1::AppendRequest { appends: appends.collect(), condition: None }
+    v1::AppendRequest { appends: appends.collect(), condition: None, history: None }
 }
 
 /// The index of the line that a refusal is about. The refusal names the entry and the event, the event's id, or the

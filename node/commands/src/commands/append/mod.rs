@@ -12,7 +12,7 @@ use crate::arguments::expectation::Expectation;
 use crate::arguments::query::{Item, QUERY_ITEM, query};
 use crate::event_json::{JSON, is_json};
 use crate::failure::{Failure, hint_for};
-use crate::input::{content, is_stdin_redirected, json};
+use crate::input::{content, has_waiting_input, is_stdin_redirected, json};
 use crate::output::{self, Output};
 
 /// Append one event to a stream, or many events from a file or standard input.
@@ -111,6 +111,13 @@ impl Append {
         }
         let (stream, mut event) = self.event()?;
         match self.data.as_deref() {
+            None if is_stdin_redirected() && has_waiting_input() => {
+                return Err(Failure::Usage {
+                    message: "standard input has data, but the event has none, so nothing is appended".to_owned(),
+                    hint: Some("`--data -` reads standard input, and `--data ''` appends an event without data"),
+                });
+            }
+            // A script or ssh may pass an empty pipe to each command.
             None if is_stdin_redirected() => output.notice(
                 "the event has no data: `--data -` reads standard input, and `--data ''` omits this notice",
             )?,
@@ -129,7 +136,8 @@ impl Append {
             expectation: Some(self.expect.to_message()),
             events: vec![event],
         };
-        let request = v1::AppendRequest { appends: vec![append], condition: self.condition() };
+        let request =
+            v1::AppendRequest { appends: vec![append], condition: self.condition(), history: None };
         let answer = client.append(request).await.map_err(|error| explain(error, event_id))?;
         print(&answer, output)
     }

@@ -116,7 +116,8 @@ impl Workload for Appends {
             }
             condition(own, seen.load(Ordering::Relaxed))
         });
-        let request = |append| v1::AppendRequest { appends: vec![append], condition };
+        let request =
+            |append| v1::AppendRequest { appends: vec![append], condition, history: None };
         let last_position = |appended: v1::AppendResponse| Some(appended.last_position);
         // The future of a whole call is large. Without a box, each operation would copy it, also one over a stream.
         let appended = match pick(&self.ways, client) {

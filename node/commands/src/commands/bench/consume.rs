@@ -227,7 +227,7 @@ impl Workload for Delivers {
             expectation: None,
             events: vec![self.payload.event(number)],
         };
-        let request = v1::AppendRequest { appends: vec![append], condition: None };
+        let request = v1::AppendRequest { appends: vec![append], condition: None, history: None };
         let appended = match pick(&self.appenders, client).append(request).await {
             Ok(appended) => appended,
             Err(error) => return (0, Err(error)),

@@ -145,7 +145,7 @@ impl Shop {
         events: &AtomicU64,
     ) -> Result<Since, Error> {
         let appended: usize = appends.iter().map(|append| append.events.len()).sum();
-        let request = v1::AppendRequest { appends, condition: None };
+        let request = v1::AppendRequest { appends, condition: None, history: None };
         pick(&self.connections, client).append(request).await?;
         events.fetch_add(appended as u64, Ordering::Relaxed);
         Ok(Since::Due)

@@ -31,7 +31,7 @@ use std::sync::Arc;
 use std::thread;
 
 use cel::common::ast::IdedExpr;
-use cel::{Context, ExecutionError, Value};
+use cel::{Context, Value};
 
 use comparisons::Comparisons;
 use environment::{ENVIRONMENT, RegexValue};
@@ -163,7 +163,7 @@ impl Expression {
         }
         let failure = match self.evaluate(values)? {
             Ok(Value::Bool(holds)) => return Ok(holds),
-            Err(ExecutionError::NoSuchKey(_)) => Failure::MissingField,
+            Err(error) if program::lacks_value(&error) => Failure::MissingField,
             _ => Failure::Other,
         };
         values.failure.get_or_init(|| failure);

@@ -94,6 +94,22 @@ impl Program {
     }
 }
 
+/// Whether the cause of an error is a field that is absent or null, or whose parent is no object.
+pub(super) fn lacks_value(error: &ExecutionError) -> bool {
+    match error {
+        ExecutionError::NoSuchKey(_) => true,
+        ExecutionError::NoSuchOverload(overload) => {
+            overload.function() == "_._"
+                || overload.argument_types().iter().any(|it| it == "null_type")
+        }
+        ExecutionError::ValuesNotComparable(left, right)
+        | ExecutionError::UnsupportedBinaryOperator(_, left, right) => {
+            matches!((left, right), (Value::Null, _) | (_, Value::Null))
+        }
+        _ => false,
+    }
+}
+
 /// Describes an error without the values in it, which may come from the event. `text` is the expression.
 pub(super) fn describe(error: &ExecutionError, text: &str) -> String {
     match error {

@@ -410,3 +410,24 @@ fn filter_counts_each_failed_event_once() {
     let expected = v1::FilterFailures { events: 2, missing_fields: 1, first_position: 2 };
     assert_eq!([filter.take_failures(), filter.take_failures()], [Some(expected), None]);
 }
+
+#[test]
+fn absent_and_null_values_count_as_missing() {
+    let cases = [
+        ("", 1),
+        ("7", 1),
+        ("{}", 1),
+        (r#"{"total": null}"#, 1),
+        (r#"{"total": "2"}"#, 0),
+        (r#"{"total": [2]}"#, 0),
+    ];
+    for expression in ["event.data.total > 1", "event.data.total * 2 > 1"] {
+        for (data, missing_fields) in cases {
+            let filter = filter(expression).unwrap();
+            let event = RecordedEvent::from_record(Given::data(data).record().clone(), 0, 0, 0);
+            assert_eq!(filter.selects(&event), Ok(false));
+            let expected = v1::FilterFailures { events: 1, missing_fields, first_position: 0 };
+            assert_eq!(filter.take_failures(), Some(expected), "{expression} for {data}");
+        }
+    }
+}

@@ -1,6 +1,7 @@
 //! The revisions of upcasts. Snapshots store them, so every release must compute the same ones.
 
-use reckon_engine::engine::schemas::{Schemas, sha256};
+use reckon_api::snapshot_record::ALL_TYPES;
+use reckon_engine::engine::schemas::{SchemaType, Schemas, sha256};
 
 /// `steps`: the version that each step converts, the version of its result, and its transform.
 pub(super) fn of_type(current: u32, steps: &[(u32, u32, &str)]) -> String {
@@ -27,6 +28,20 @@ pub(super) fn of_all_types(schemas: &Schemas) -> String {
         }
     }
     if content.is_empty() { String::new() } else { abbreviate(&content) }
+}
+
+/// When the revision of a type, or that of all types, has got its newest version. 0: the revision is empty.
+pub(super) fn registered_at_us(schemas: &Schemas, event_type: &str) -> u64 {
+    let of_schema = |schema: &SchemaType| {
+        let (number, newest) = schema.versions.last_key_value()?;
+        (*number > 1).then_some(newest.registered_at_us)
+    };
+    let newest = if event_type == ALL_TYPES {
+        schemas.types().filter_map(|(_, schema)| of_schema(schema)).max()
+    } else {
+        schemas.get(event_type).and_then(of_schema)
+    };
+    newest.unwrap_or_default()
 }
 
 fn abbreviate(content: &[u8]) -> String {

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 pub use error::{Unconverted, UpcastError};
-use reckon_api::snapshot_record::{ALL_TYPES, SnapshotRecord, of_all_types};
+use reckon_api::snapshot_record::{ALL_TYPES, ReadRevisions, SnapshotRecord, of_all_types};
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::UpcastMetrics;
@@ -159,15 +159,16 @@ impl Upcaster {
                 let upcasts = self.registry.upcasts(&self.schemas, event_type);
                 upcasts.map_or_default(|upcasts| upcasts.revision.clone())
             };
-            v1::UpcastRevision { event_type: event_type.to_owned(), revision }
+            let registered_at_us = revision::registered_at_us(&self.schemas, event_type);
+            v1::UpcastRevision { event_type: event_type.to_owned(), revision, registered_at_us }
         };
         event_types.into_iter().map(identify).collect()
     }
 
     /// Returns the current revisions of the event types in a snapshot.
-    pub fn revisions_for(&self, record: &SnapshotRecord) -> BTreeMap<String, String> {
+    pub fn revisions_for(&self, record: &SnapshotRecord) -> ReadRevisions {
         let revisions = self.revisions(record.folded_with().keys().map(String::as_str).collect());
-        revisions.into_iter().map(|it| (it.event_type, it.revision)).collect()
+        revisions.into_iter().map(|it| (it.event_type.clone(), it)).collect()
     }
 
     /// Returns the metadata for a snapshot of events that this upcaster has converted.

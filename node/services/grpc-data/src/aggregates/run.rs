@@ -84,7 +84,12 @@ impl Run<'_> {
             partial.covered.erased_events += events.hidden_by_erasure();
             if let Some(seen) = partial.versions.take().filter(|_| outcome.is_ok()) {
                 let field = partial.aggregate.only_field().map(Arc::from);
-                outcome = self.check_versions(&events, seen, field).await;
+                outcome = match snapshot_version {
+                    Some(version) => {
+                        self.check_versions_since_start(&selection, version, seen).await
+                    }
+                    None => self.check_versions(&events, seen, field).await,
+                };
             }
             self.metrics.aggregates().count_events(partial.covered.events);
             let checked = self.look(move |reader| {
@@ -97,6 +102,7 @@ impl Run<'_> {
                 let gap = gap?;
                 selection.check_gap(gap)?;
                 selection.check_erased(partial.covered.erased_events)?;
+                selection.check_filter(partial.covered.filter_failures)?;
                 (partial.covered.removed, partial.covered.doubt) = (gap.removed, gap.doubt);
                 // Without removals, an error cannot be their consequence.
                 return outcome.map(|()| (partial.aggregate, partial.covered));

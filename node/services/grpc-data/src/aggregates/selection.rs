@@ -30,7 +30,7 @@ pub(super) struct Selection {
 }
 
 /// The streams of the events, with the bounds and filters for them.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) enum Selected {
     Stream { stream_id: String, versions: Versions },
     Store { positions: Positions, filter: Option<Arc<Filter>>, include_system: bool },
@@ -85,6 +85,11 @@ impl Selection {
         Ok(Self { source, times, direction, from_snapshot, accept_incomplete })
     }
 
+    /// Also selects the remaining events that a snapshot includes.
+    pub fn without_snapshot(&self) -> Self {
+        Self { source: self.source.clone(), from_snapshot: None, accept_incomplete: true, ..*self }
+    }
+
     /// Refuses an aggregation that lacks removed events or may lack some, unless the request accepts that.
     pub fn check_gap(&self, gap: Gap) -> Result<(), Status> {
         if gap.is_empty() || self.accept_incomplete {
@@ -99,6 +104,12 @@ impl Selection {
             return Ok(());
         }
         Err(wire::aggregate_of_erased(events))
+    }
+
+    /// Refuses an aggregation whose filter cannot use the values of some events, unless the request accepts that.
+    pub fn check_filter(&self, failures: Option<v1::FilterFailures>) -> Result<(), Status> {
+        let unusable = failures.filter(|it| it.unusable_values() > 0 && !self.accept_incomplete);
+        unusable.map_or(Ok(()), |failures| Err(wire::aggregate_of_failed_filter(failures)))
     }
 
     /// Finds the first and the last selected event.
@@ -162,6 +173,11 @@ impl Events {
     /// Returns an empty set for the streams whose events are read. `None`: there is only one.
     pub fn streams(&self) -> Option<StreamSet> {
         matches!(self.range, Range::Store { .. }).then(StreamSet::default)
+    }
+
+    /// Whether the first events of a single stream are removed, other than by its deletion.
+    pub fn lacks_beginning(&self) -> bool {
+        self.removed.is_some_and(|removed| !removed.deleted)
     }
 
     /// The version or position from which a page begins with this event.

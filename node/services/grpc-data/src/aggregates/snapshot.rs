@@ -81,7 +81,8 @@ fn check_upcasts(
     removed_below: Option<u64>,
 ) -> Result<FoldStart, Status> {
     let record = SnapshotRecord::decode(&snapshot.info.metadata);
-    let Err(cause) = record.compare(upcaster.map(|it| it.revisions_for(&record)).as_ref()) else {
+    let current = upcaster.map(|it| it.revisions_for(&record));
+    let Err(cause) = record.compare(current.as_ref(), snapshot.info.entry.saved_at_us) else {
         return Ok(FoldStart { snapshot: Some(snapshot), notice: String::new() });
     };
     let name = format!("the snapshot at version {}", snapshot.info.entry.version);

@@ -3,6 +3,8 @@
 //! The aggregation notes the versions of each type. Only if a step lies between them, a second pass converts the older
 //! events, and compares them with their stored form. Versions of different types are not comparable. So beside a type that
 //! has passed a step, the events of other types are compared with their current form.
+//!
+//! The events in a snapshot count too. They are read only if a later event has a type with a step.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -15,7 +17,7 @@ use reckon_requests::wire;
 use tonic::Status;
 
 use super::run::Run;
-use super::selection::Events;
+use super::selection::{Events, Selection};
 
 /// The schema versions of the aggregated events.
 #[derive(Debug, Clone)]
@@ -49,6 +51,14 @@ impl SeenVersions {
         }
     }
 
+    /// Blocks. Returns a seen type whose versions have different forms.
+    fn find_type_with_step(&self) -> Option<String> {
+        let has_step = |name: &&String| {
+            self.upcaster.has_step_between(name, 1, self.upcaster.current_version(name))
+        };
+        self.of_types.keys().find(has_step).cloned()
+    }
+
     fn may_be_mixed(&self) -> bool {
         let has_several_types = self.of_types.len() > 1;
         let mut versions = self.of_types.values();
@@ -78,6 +88,36 @@ impl SeenVersions {
 }
 
 impl Run<'_> {
+    /// Like [`Self::check_versions`], for a fold that has continued the snapshot with this version.
+    pub async fn check_versions_since_start(
+        &self,
+        selection: &Selection,
+        snapshot_version: u64,
+        mut seen: SeenVersions,
+    ) -> Result<(), Status> {
+        let later = seen.clone();
+        let Some(event_type) = self.look(move |_reader| later.find_type_with_step()).await? else {
+            return Ok(());
+        };
+        let whole = selection.without_snapshot();
+        let events = Arc::new(self.look(move |reader| whole.open(reader, None)).await??);
+        if events.lacks_beginning() {
+            return Err(wire::unknown_schema_versions(snapshot_version, &event_type));
+        }
+        let mut next = events.first;
+        while let Some(from) = next {
+            self.pause_for_memory().await?;
+            let events = Arc::clone(&events);
+            let noted = self.look(move |reader| {
+                let page = events.page(reader, from)?;
+                page.events.iter().for_each(|recorded| seen.add(&recorded.event()));
+                Ok::<_, Status>((seen, page.next))
+            });
+            (seen, next) = noted.await??;
+        }
+        self.check_versions(&events, seen, None).await
+    }
+
     /// Checks the events of a finished aggregation that has read this field, or all fields.
     pub async fn check_versions(
         &self,

@@ -43,6 +43,8 @@ impl Batch {
             events: wire::import_events(&request)?,
             source_times_us: request.events.iter().map(|event| event.epoch_us).collect(),
             preceding: wire::preceding_event_ids(&request)?,
+            overtaken: wire::overtaken_versions(&request)?,
+            follows_stored_events: request.follows_stored_events,
             accept_incomplete: request.accept_incomplete,
             accept_out_of_order: request.accept_out_of_order,
         };
@@ -60,6 +62,8 @@ impl Batch {
             source_times_us: events.iter().map(|event| event.epoch_us).collect(),
             events,
             preceding: BTreeMap::new(),
+            overtaken: BTreeMap::new(),
+            follows_stored_events: false,
             // The target has the events before these, so no removal has reached them.
             accept_incomplete: continues,
             accept_out_of_order: true,
@@ -153,13 +157,14 @@ impl Importer {
         let (member, shared) = (&leading.member, Arc::clone(batch));
         let selecting =
             read_state(member, leading.deadline, move |reader| shared.candidates.select(reader));
-        let Selected { new, removed } = selecting.await??;
+        let Selected { new, removed, overtaken } = selecting.await??;
         let candidates = &batch.candidates;
         let answer = |imported| v1::ImportResponse {
             imported,
             skipped: candidates.events.len() as u64 - imported,
             removed,
             ended_preservation: false,
+            overtaken_versions: overtaken,
         };
         if new.is_empty() {
             return Ok(Some(answer(0)));

@@ -22,6 +22,10 @@ pub(super) struct Candidates {
     pub source_times_us: Vec<u64>,
     /// By stream, the event that the source has before these.
     pub preceding: BTreeMap<String, Uuid>,
+    /// By stream, the versions behind which earlier requests of the source have appended.
+    pub overtaken: BTreeMap<String, v1::OvertakenVersions>,
+    /// The event in `preceding` may be older than this import.
+    pub follows_stored_events: bool,
     pub accept_incomplete: bool,
     pub accept_out_of_order: bool,
 }
@@ -33,6 +37,7 @@ pub(super) struct Selected {
     pub new: Vec<usize>,
     /// The number of events that were stored and are removed.
     pub removed: u64,
+    pub overtaken: BTreeMap<String, v1::OvertakenVersions>,
 }
 
 /// Whether the store has had an event that is not readable.
@@ -56,6 +61,10 @@ struct Cut {
 struct StreamProgress {
     /// The highest version that the store has for one of them.
     version: Option<u64>,
+    /// The version of the first readable one.
+    first_stored: Option<u64>,
+    /// A readable one is below that version, so the source has another order than the store.
+    is_reversed: bool,
     /// The index of the first new one.
     first_new: Option<usize>,
     has_all_ids: Option<bool>,
@@ -100,6 +109,11 @@ impl Candidates {
                 {
                     return Ok(Err(wire::imported_out_of_order(late, stream_id, event_id)));
                 }
+                if checks_order && self.was_overtaken(stream_id, stored.version) {
+                    return Ok(Err(wire::overtaken_by_import(index, stream_id)));
+                }
+                progress.is_reversed |=
+                    stored.version < *progress.first_stored.get_or_insert(stored.version);
                 progress.version = progress.version.max(Some(stored.version));
                 continue;
             }
@@ -110,6 +124,12 @@ impl Candidates {
             };
             match past {
                 Past::Never => {
+                    if checks_order
+                        && progress.first_new.is_none()
+                        && let Some(versions) = self.find_overtaken(reader, event, *progress)?
+                    {
+                        selected.overtaken.insert(stream_id.to_owned(), versions);
+                    }
                     progress.first_new.get_or_insert(index);
                     selected.new.push(index);
                 }
@@ -146,6 +166,29 @@ impl Candidates {
         Ok(is_late.then_some(index))
     }
 
+    fn was_overtaken(&self, stream_id: &str, version: u64) -> bool {
+        self.overtaken.get(stream_id).is_some_and(|it| (it.first..=it.last).contains(&version))
+    }
+
+    /// The versions that the source has not passed before the first new event of a stream.
+    fn find_overtaken(
+        &self,
+        reader: &StateReader,
+        event: &ImportEvent,
+        progress: StreamProgress,
+    ) -> Result<Option<v1::OvertakenVersions>, ReadError> {
+        let stream_id = event.record.stream_id();
+        // An earlier request has had the first new event of this stream.
+        if self.preceding.contains_key(stream_id) && !self.follows_stored_events {
+            return Ok(None);
+        }
+        let state = reader.stream(stream_id)?;
+        let Some(last) = state.summary().and_then(|it| it.last_version) else { return Ok(None) };
+        let passed = progress.version.max(self.preceding_version(reader, event)?);
+        let first = passed.map_or(0, |version| version + 1);
+        Ok((first <= last).then_some(v1::OvertakenVersions { first, last }))
+    }
+
     fn find_past(
         &self,
         reader: &StateReader,
@@ -174,7 +217,7 @@ impl Candidates {
         let source_us = self.source_times_us.get(index).copied().unwrap_or_default();
         let last_removed = Some(cut.first_version - 1);
         let is_new = progress.first_new.is_some()
-            || progress.version >= last_removed
+            || (progress.version >= last_removed && !progress.is_reversed)
             || (cut.new_after_us < source_us && source_us <= reader.epoch_us())
             || self.preceding_version(reader, event)? >= last_removed
             || progress.has_all_ids(reader, stream_id, cut)?;

@@ -68,7 +68,7 @@ fn request_of(proposals: &[Proposal]) -> v1::AppendRequest {
     } else {
         proposals.iter().map(Proposal::to_append).collect()
     };
-    v1::AppendRequest { appends, condition: None }
+    v1::AppendRequest { appends, condition: None, history: None }
 }
 
 impl Store {

@@ -36,7 +36,7 @@ fn append_needs_each_stream_and_its_condition() {
     let append = |name: &str| v1::StreamAppend { stream_id: name.into(), ..Default::default() };
     let condition = Some(v1::AppendCondition::default());
     check(
-        &v1::AppendRequest { appends: vec![append("a"), append("b*")], condition },
+        &v1::AppendRequest { appends: vec![append("a"), append("b*")], condition, history: None },
         &["stream/append stream/a", "stream/append stream/b%2A", "stream/read stream/*"],
     );
 }

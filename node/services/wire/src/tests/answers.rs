@@ -6,7 +6,11 @@ use super::*;
 
 #[test]
 fn append_response_keeps_order_of_request() {
-    let request = v1::AppendRequest { appends: vec![stream("b"), stream("a")], condition: None };
+    let request = v1::AppendRequest {
+        appends: vec![stream("b"), stream("a")],
+        condition: None,
+        history: None,
+    };
     let (outcome, _) = applied(5, &request);
     let Outcome::Appended(appended) = outcome else { panic!("{outcome:?}") };
     let answered =
@@ -27,7 +31,11 @@ fn streams_are_described_and_listed() {
     let unknown = stream_info("x", &StreamState::Unknown);
     assert_eq!((unknown.exists, unknown.first_version, unknown.last_version), (false, -1, -1));
 
-    let request = v1::AppendRequest { appends: vec![stream("a"), stream("b")], condition: None };
+    let request = v1::AppendRequest {
+        appends: vec![stream("a"), stream("b")],
+        condition: None,
+        history: None,
+    };
     let (_, reader) = applied(5, &request);
     let page = |after| {
         let listing = Listing { after, streams_max: 1, ..Listing::default() };
@@ -65,7 +73,7 @@ fn stream_info_shows_deletion_and_tombstone() {
 
 #[test]
 fn notice_contains_change_and_stream() {
-    let request = v1::AppendRequest { appends: vec![stream("a")], condition: None };
+    let request = v1::AppendRequest { appends: vec![stream("a")], condition: None, history: None };
     let (_, reader) = applied(5, &request);
     let page = reader.notices(0, NoticeScope::default(), 10).unwrap();
     let told = notice(&page.notices[0]);

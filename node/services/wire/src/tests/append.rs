@@ -281,7 +281,10 @@ fn values_at_their_limit_are_accepted() {
     append_command(&request_of(vec![largest]), || NEW_ID).unwrap_err();
 
     let streams = (0..100).map(|n| stream(n.to_string())).collect();
-    append_command(&v1::AppendRequest { appends: streams, condition: None }, || NEW_ID).unwrap();
+    append_command(&v1::AppendRequest { appends: streams, condition: None, history: None }, || {
+        NEW_ID
+    })
+    .unwrap();
     append_command(&request_of(vec![new_event(); 10_000]), || NEW_ID).unwrap();
 }
 
@@ -318,7 +321,12 @@ fn invalid_append_requests_are_refused() {
         (vec![stream("$all")], InvalidArgument, "appends[0].stream_id", "reserved for the server"),
     ];
     for (appends, reason, field, message) in cases {
-        check_refused(&v1::AppendRequest { appends, condition: None }, reason, field, message);
+        check_refused(
+            &v1::AppendRequest { appends, condition: None, history: None },
+            reason,
+            field,
+            message,
+        );
     }
 }
 

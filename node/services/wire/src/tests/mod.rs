@@ -28,7 +28,7 @@ fn new_event() -> v1::NewEvent {
 /// Creates an append of these events to one stream.
 fn request_of(events: Vec<v1::NewEvent>) -> v1::AppendRequest {
     let append = v1::StreamAppend { stream_id: "orders-1".into(), events, expectation: None };
-    v1::AppendRequest { appends: vec![append], condition: None }
+    v1::AppendRequest { appends: vec![append], condition: None, history: None }
 }
 
 fn stream(stream_id: impl Into<String>) -> v1::StreamAppend {

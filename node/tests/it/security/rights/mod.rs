@@ -45,7 +45,7 @@ fn append(stream: &str) -> v1::AppendRequest {
     let events = vec![v1::NewEvent { event_type: "Placed".to_owned(), ..Default::default() }];
     let appends =
         vec![v1::StreamAppend { stream_id: stream.to_owned(), expectation: None, events }];
-    v1::AppendRequest { appends, condition: None }
+    v1::AppendRequest { appends, condition: None, history: None }
 }
 
 fn definition(name: &str, stream: &str) -> v1::SubscriptionDefinition {

@@ -85,8 +85,10 @@ class Appended:
     epoch_us: int = field(default=0, compare=False)
 
 
-async def append_events(caller: Caller, appends: Iterable[StreamAppend], condition: Condition | None) -> Appended:
-    request = AppendRequest()
+async def append_events(
+    caller: Caller, appends: Iterable[StreamAppend], condition: Condition | None, history: int | None = None
+) -> Appended:
+    request = AppendRequest(history=history)
     if condition is not None:
         request.condition.query.CopyFrom(encode_query(condition.query))
         request.condition.from_position = check_number("from_position", condition.from_position)

@@ -248,8 +248,12 @@ class Operations(SubscriptionOperations):
         schema_version: int = 1,
         keep: int | None = None,
         content_type: str | None = None,
+        accept_incomplete: bool = False,
     ) -> SaveSnapshotResponse:
-        """Saves the state up to and including `version`, encoded like event data. `keep` deletes older snapshots."""
+        """Saves the state up to and including `version`, encoded like event data. `keep` deletes older snapshots.
+
+        A scavenge relies on the snapshot. So a state that is known to lack values or events needs `accept_incomplete`.
+        """
         stream = check_text("stream", stream)
         version = check_number("version", version)
         request = encode_snapshot(self._caller, stream, version, state, self._recent.find(stream, version))
@@ -261,6 +265,8 @@ class Operations(SubscriptionOperations):
         )
         request.MergeFrom(options)
         if loss := await find_loss(self._caller, self._recent, request, state):
+            if not accept_incomplete:
+                raise invalid("state", f"cannot replace its events: {loss}; correct that, or pass accept_incomplete")
             warn_throttled(f"a snapshot of {stream} cannot replace its events, so keep them", loss)
             # An older snapshot may be the only record of removed events.
             request.ClearField("keep")

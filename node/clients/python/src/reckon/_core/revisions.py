@@ -28,15 +28,17 @@ class ReadRevisions:
     # A continued read has met other upcasts.
     has_changed: bool = False
     _reported: dict[str, str] = field(default_factory=dict)
+    _registered_at_us: dict[str, int] = field(default_factory=dict)
 
     def report(self, revisions: Iterable[UpcastRevision]) -> None:
         for it in revisions:
             self.has_changed |= self._reported.setdefault(it.event_type, it.revision) != it.revision
+            self._registered_at_us[it.event_type] = it.registered_at_us
 
     def get(self, event_type: str) -> str | None:
         return self._reported.get(event_type) if self.upcast else ""
 
-    def compare(self, saved: Revisions) -> str | None:
+    def compare(self, saved: Revisions, saved_at_us: int) -> str | None:
         """Raises if a snapshot was folded with other upcasts. Returns the cause if that is unknown."""
         doubt = None
         for event_type, revision in saved.items():
@@ -44,6 +46,8 @@ class ReadRevisions:
             if current is None:
                 doubt = "nodes before version 0.2.5 do not report their upcasts"
             elif current != revision and (revision is None or event_type == ALL_TYPES):
+                if self._registered_at_us.get(event_type, 0) > saved_at_us:
+                    raise MismatchError("it does not record its upcasts, and is older than the newest one")
                 doubt = "it does not record the upcasts that it was folded with; snapshot_every does"
             elif current != revision:
                 raise MismatchError(f"it was folded with other upcasts of {event_type}")

@@ -133,7 +133,7 @@ class DecisionSnapshots[T]:
         state_doubt = record.compare(state, snapshot.data, self.upcast)
 
         def check(read: ReadRevisions) -> None:
-            if doubt := read.compare(record.revisions) or state_doubt:
+            if doubt := read.compare(record.revisions, snapshot.raw.saved_at_us) or state_doubt:
                 on_doubt(doubt)
 
         return FoldStart(state, snapshot.version, record.revisions, check)

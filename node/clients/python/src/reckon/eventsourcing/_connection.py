@@ -1,6 +1,6 @@
 """The client of an application, and the conversion of its errors to those of the library."""
 
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any
 from urllib.parse import quote
@@ -17,6 +17,8 @@ from eventsourcing.utils import Environment
 from google.protobuf.message import Message
 
 import reckon
+from reckon._blocking import _run
+from reckon._core.append import append_events
 from reckon._core.calls import Caller
 from reckon._core.transport import Call, Headers, Stop
 from reckon.v1.streams_pb2 import ReadAllRequest
@@ -36,10 +38,10 @@ _PARAMETERS = {
 _DATA_REASONS = ("KEY_ERASED", "SCHEMA_VIOLATION", "STREAM_DELETED", "STREAM_TOMBSTONED")
 
 
-def connect(env: Environment) -> reckon.Client:
+def connect(env: Environment) -> Connection:
     """Returns a client that connects at its first call. An invalid setting raises `OSError`, as in the library."""
     try:
-        return _Client(build_url(env))
+        return Connection(build_url(env))
     except reckon.InvalidArgumentError as error:
         raise OSError(f"{_ENDPOINTS} or another RECKON_ variable is invalid: {error}") from None
 
@@ -84,10 +86,18 @@ def _convert(error: reckon.ReckonError) -> PersistenceError:
     return InterfaceError(str(error)) if error.code is None else DatabaseError(str(error))
 
 
-class _Client(reckon.Client):
+class Connection(reckon.Client):
+    """The client of an application."""
+
     def __init__(self, url: str) -> None:
         super().__init__(url)
         self._operations._caller = _DeletionReportingCaller(self._transport, self._operations._caller.timeout_s)
+
+    def append_to_history(
+        self, history: int | None, appends: Iterable[reckon.StreamAppend], condition: reckon.Condition | None = None
+    ) -> reckon.Appended:
+        """Raises `HistoryChangedError` if the history of the store has another number."""
+        return _run(append_events(self._operations._caller, appends, condition, history))
 
 
 class _DeletionReportingCaller(Caller):

@@ -15,13 +15,13 @@ from eventsourcing.dcb.api import (
     DCBSubscription,
     TDCBRecorder_co,
 )
-from eventsourcing.persistence import DataError, ProgrammingError
+from eventsourcing.persistence import DataError, IntegrityError, ProgrammingError
 
 import reckon
 from reckon.v1.streams_pb2 import GetStreamRequest, GetStreamResponse
 
 from ._connection import convert_errors
-from ._layout import NOTIFICATION_OFFSET, TAGS, Record, build_event, compute_id, parse_fields
+from ._layout import TAGS, Offset, Record, build_event, parse_fields
 from ._recorders import ReckonRecorder
 from ._sequence import Feed, Selection
 
@@ -48,10 +48,17 @@ class ReckonDCBRecorder(ReckonRecorder, DCBRecorder):
             raise ProgrammingError("an append needs at least one event")
         if any(stream in event.tags for event in events):
             raise DataError(f"the tag {stream!r} is reserved: it marks all events of this application")
-        offset = self._storage.numbering.require_offset()
-        new_events = [self._build_event(event, offset) for event in events]
-        appended = self.client.append(stream, new_events, expect="any", condition=self._convert_condition(condition))
-        return compute_id(appended.last_position, offset)
+        while True:
+            offset = self._storage.numbering.require_offset()
+            part = reckon.StreamAppend(stream, [self._build_event(event, offset) for event in events], "any")
+            converted = self._convert_condition(condition)
+            try:
+                appended = self._storage.client.append_to_history(offset.history, [part], converted)
+                return offset.compute_id(appended.last_position)
+            except reckon.HistoryChangedError as refusal:
+                self._storage.numbering.adopt_history(refusal)
+                if condition and condition.after and self._storage.history.is_lost(condition.after):
+                    raise IntegrityError("the store was restored, and has lost events of this decision") from refusal
 
     def subscribe(self, query: DCBQuery | None = None, *, after: int | None = None) -> DCBSubscription[Self]:
         losses = self._storage.losses
@@ -64,8 +71,8 @@ class ReckonDCBRecorder(ReckonRecorder, DCBRecorder):
     def _stream(self) -> str:
         return self._storage.layout.dcb_stream
 
-    def _build_event(self, event: DCBEvent, offset: int) -> reckon.NewEvent:
-        metadata: dict[str, object] = {NOTIFICATION_OFFSET: offset}
+    def _build_event(self, event: DCBEvent, offset: Offset) -> reckon.NewEvent:
+        metadata = offset.build_metadata()
         if list(event.tags) != sorted(set(event.tags)):
             metadata[TAGS] = event.tags
         return build_event(event.type, event.data, metadata, (*event.tags, self._stream))

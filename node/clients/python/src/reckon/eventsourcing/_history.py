@@ -1,49 +1,42 @@
-"""Checks that the store has the event that a reader has processed last. A restored store assigns its ids again."""
-
-from eventsourcing.application import LRUCache
+"""Checks that the store has the event that a reader has processed last. A restored store may have lost it."""
 
 import reckon
 
 from ._layout import Layout, Record
 from ._numbering import Numbering
 
-# Each reader needs one entry.
-_EVENTS_REMEMBERED = 1000
-_NO_EVENT = ""
-
 
 class History:
-    """The events that readers of one application continue after. Threads can share it."""
+    """The history of one application. Threads can share it."""
 
     def __init__(self, client: reckon.Client, layout: Layout, numbering: Numbering) -> None:
         self._client = client
         self._filter = reckon.Filter(stream_prefix=layout.prefix)
         self._numbering = numbering
-        self._delivered: LRUCache[int, str] = LRUCache(_EVENTS_REMEMBERED)
-
-    def remember(self, record: Record) -> None:
-        """Notes the last event that a reader has got."""
-        if record.notification_id is not None:
-            self._delivered.put(record.notification_id, record.event.id)
 
     def is_lost(self, notification_id: int) -> bool:
-        """Returns whether the store has not assigned this id, or has another event with it than the reader has got."""
-        position = self._numbering.find_appended_position(notification_id)
-        if position is None:
+        """Returns whether the store has not assigned this id, or only in a history that a restore has cut off."""
+        if not self._numbering.is_appended(notification_id):
             return False
+        position = self._numbering.find_position_after(notification_id)
+        if self._read_before(position, notification_id) is None:
+            return False
+        self._numbering.forget()
+        position = self._numbering.find_position_after(notification_id)
+        read = self._read_before(position, notification_id)
+        if read is None:
+            return False
+        next_position, may_be_removed = read
+        if self._numbering.is_beyond_the_end(notification_id, next_position):
+            return True
+        return not may_be_removed and self._numbering.precedes_later_history(notification_id, position)
+
+    def _read_before(self, position: int, notification_id: int) -> tuple[int, bool] | None:
+        """Returns the end of the store, and whether an event may be removed. None: the last event has this id."""
         removals: list[reckon.IncompleteError] = []
         read = self._client.read_all(
-            self._filter, start=position, backward=True, limit=1, on_incomplete=removals.append
+            self._filter, start=max(position - 1, 0), backward=True, limit=1, on_incomplete=removals.append
         )
-        events = list(read)
-        if position >= (read.next_position or 0):
-            # The store will assign the id to an event that the reader lacks.
-            self._delivered.put(notification_id, _NO_EVENT)
-            return True
-        try:
-            delivered = self._delivered.get(notification_id)
-        except KeyError:
-            return False
-        if events and events[0].position == position:
-            return events[0].id != delivered
-        return delivered == _NO_EVENT or not (removals or read.doubt)
+        if [Record.parse(event).notification_id for event in read] == [notification_id]:
+            return None
+        return read.next_position or 0, bool(removals) or read.doubt

@@ -21,6 +21,8 @@ ORIGINATOR_VERSION = "originator_version"
 NOTIFICATION_ID = "notification_id"
 # In the metadata of all other events. An event thus determines its id, whatever happens to other streams.
 NOTIFICATION_OFFSET = "notification_offset"
+# The part of that offset that is the number of the store's history. Absent: 0.
+STORE_HISTORY = "store_history"
 # The store sorts the tags of an event. The metadata has the application's list if that differs.
 TAGS = "tags"
 
@@ -71,6 +73,27 @@ class Layout:
 
 
 @dataclass(frozen=True)
+class Offset:
+    """The difference between the ids and the positions of appended events."""
+
+    # The highest id of the old database.
+    moved: int
+    history: int
+
+    @property
+    def total(self) -> int:
+        return self.moved + self.history
+
+    def compute_id(self, position: int) -> int:
+        return position + 1 + self.total
+
+    def build_metadata(self) -> dict[str, object]:
+        if self.history:
+            return {NOTIFICATION_OFFSET: self.total, STORE_HISTORY: self.history}
+        return {NOTIFICATION_OFFSET: self.total}
+
+
+@dataclass(frozen=True)
 class Record:
     """An event with the numbers of its metadata. A placeholder or an event of another program has none."""
 
@@ -78,20 +101,18 @@ class Record:
     originator_version: int | None
     notification_id: int | None
     # None for a moved event.
-    offset: int | None
+    offset: Offset | None
 
     @classmethod
     def parse(cls, event: reckon.Event) -> Record:
         fields = parse_fields(event.metadata)
         notification_id = get_number(fields, NOTIFICATION_ID)
         offset = None
-        if notification_id is None and (offset := get_number(fields, NOTIFICATION_OFFSET)) is not None:
-            notification_id = compute_id(event.position, offset)
+        if notification_id is None and (total := get_number(fields, NOTIFICATION_OFFSET)) is not None:
+            history = get_number(fields, STORE_HISTORY) or 0
+            offset = Offset(total - history, history)
+            notification_id = offset.compute_id(event.position)
         return cls(event, get_number(fields, ORIGINATOR_VERSION), notification_id, offset)
-
-
-def compute_id(position: int, offset: int) -> int:
-    return position + 1 + offset
 
 
 def describe_unusable(event: reckon.Event) -> str:

@@ -1,12 +1,13 @@
 """Notification ids and their positions in the store.
 
-A moved event has its old id. Any other event has the id position + 1 + offset. The offset is the highest old id,
-which the end of a move stores in a marker, or 0 without a move. So ids increase with positions.
+A moved event has its old id. Any other event has the id position + 1 + offset. The offset is the sum of the
+highest old id, which the end of a move stores in a marker, and the number of the store's history. So ids increase with
+positions, and a restored store assigns no id again.
 """
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from eventsourcing.application import LRUCache
 from eventsourcing.persistence import OperationalError
@@ -14,7 +15,7 @@ from eventsourcing.persistence import OperationalError
 import reckon
 
 from ._connection import ignore_removals
-from ._layout import MOVED, Layout, Record, read_notification_id
+from ._layout import MOVED, Layout, Offset, Record, read_notification_id
 
 # Each reader of moved events needs one entry.
 _POSITIONS_REMEMBERED = 1000
@@ -28,7 +29,7 @@ class _Numbered:
     id: int
     position: int
     # None for a moved event.
-    offset: int | None
+    offset: Offset | None
 
 
 @dataclass(frozen=True)
@@ -42,17 +43,19 @@ class _Moving:
 class _Unused:
     """The application may append, but has no appended event. A move can still begin or continue."""
 
-    offset: int
-    moved_end: int
+    offset: Offset
+    offset_from: int
     next_position: int
 
 
 @dataclass(frozen=True)
 class _Settled:
-    """An event has this offset, so it is final. All moved events are below the position `moved_end`."""
+    """The newest known event has this offset, so the move is over. Events below `offset_from` have lower ones."""
 
-    offset: int
-    moved_end: int
+    offset: Offset
+    offset_from: int
+    # A higher id may be of a later history.
+    highest_id: int
 
 
 class Numbering:
@@ -63,10 +66,11 @@ class Numbering:
         self._layout = layout
         self._filter = reckon.Filter(stream_prefix=layout.prefix)
         self._settled: _Settled | None = None
+        self._history: int | None = None
         self._has_allowed_write = False
         self._positions_after: LRUCache[int, int] = LRUCache(_POSITIONS_REMEMBERED)
 
-    def require_offset(self) -> int:
+    def require_offset(self) -> Offset:
         """Returns the offset for new events. Raises `OperationalError` during a move."""
         state = self._load_state()
         if isinstance(state, _Moving) or (isinstance(state, _Unused) and self._awaits_move()):
@@ -74,7 +78,17 @@ class Numbering:
                 f"the move of the application {self._layout.name!r} is not finished, so it cannot write; "
                 "stop its writers on the old database, and run `reckon-connect import --finish`"
             )
-        return state.offset
+        return state.offset if self._history is None else replace(state.offset, history=self._history)
+
+    def adopt_history(self, refusal: reckon.HistoryChangedError) -> None:
+        """Takes the number of the history for new events from the refusal of an append."""
+        self._history = int(refusal.values["history"])
+        self.forget()
+
+    def forget(self) -> None:
+        """Drops the offset and positions that were read, because a restore may have replaced their events."""
+        self._settled = None
+        self._positions_after = LRUCache(_POSITIONS_REMEMBERED)
 
     def require_finished_move(self) -> None:
         """For a write that needs no offset. It reads the store only until it has succeeded once."""
@@ -84,6 +98,8 @@ class Numbering:
 
     def find_max_id(self) -> int | None:
         last = self._find_nearest("end", backward=True)
+        if last and last.offset:
+            self._settle(last, last.offset)
         return last.id if last else None
 
     def find_position_after(self, notification_id: int | None) -> int:
@@ -92,44 +108,68 @@ class Numbering:
             return 0
         with suppress(KeyError):
             return self._positions_after.get(notification_id)
-        state = self._load_state()
+        state = self._load_state(notification_id)
         if isinstance(state, _Moving):
             end = state.last.position + 1
             return end if notification_id >= state.last.id else self._search(notification_id, end)
-        if notification_id < state.offset:
-            position = self._search(notification_id, state.moved_end)
+        if notification_id < state.offset.total:
+            position = self._search(notification_id, state.offset_from)
+            if notification_id > state.offset.moved:
+                return self._skip_removed(notification_id, position, state.offset)
             self._positions_after.put(notification_id, position)
             return position
-        position = max(notification_id - state.offset, state.moved_end)
+        position = max(notification_id - state.offset.total, state.offset_from)
         # The id may belong to an event that has yet to be moved.
         return min(position, state.next_position) if isinstance(state, _Unused) else position
 
-    def find_appended_position(self, notification_id: int) -> int | None:
-        """Returns the position of an id. `None`: the id is of the old database, or may be."""
+    def is_appended(self, notification_id: int) -> bool:
+        """False: the id is of the old database, or may be."""
         state = self._load_state()
-        if isinstance(state, _Moving) or notification_id <= state.offset:
-            return None
-        return notification_id - state.offset - 1
+        return not isinstance(state, _Moving) and notification_id > state.offset.moved
+
+    def is_beyond_the_end(self, notification_id: int, next_position: int) -> bool:
+        state = self._load_state()
+        return not isinstance(state, _Moving) and notification_id - state.offset.total > next_position
+
+    def precedes_later_history(self, notification_id: int, position: int) -> bool:
+        """Returns whether the next event from the position on is of a later history than this id."""
+        following = self._find_nearest(position, backward=False)
+        return bool(following and following.offset and following.offset.total >= notification_id)
 
     def remember(self, record: Record) -> None:
-        """Saves the search when a reader continues after this event."""
-        if record.notification_id is not None and record.offset is None:
+        """Saves a search or a read when a reader continues after this event."""
+        if record.notification_id is None:
+            return
+        settled = self._settled
+        if settled and record.offset == settled.offset:
+            self._settled = replace(settled, highest_id=max(settled.highest_id, record.notification_id))
+        else:
             self._positions_after.put(record.notification_id, record.event.position + 1)
 
-    def _load_state(self) -> _Moving | _Unused | _Settled:
-        if self._settled:
-            return self._settled
-        # The markers are read last: an appended event is always younger than its marker.
+    def _load_state(self, notification_id: int = 0) -> _Moving | _Unused | _Settled:
+        """Returns a state that is recent enough for this id."""
+        settled = self._settled
+        if settled and notification_id <= settled.highest_id:
+            return settled
         reads: list[reckon.Events] = []
         last = self._find_nearest("end", backward=True, on_page=reads.append)
+        if last and last.offset:
+            return self._settle(last, last.offset)
+        # The markers are read last: an appended event is always younger than its marker.
         markers = self._read_markers()
-        if last and last.offset is not None:
-            self._settled = _Settled(last.offset, self._find_moved_end(last.offset, last.position, markers))
-            return self._settled
-        offset, moved_end = markers[-1] if markers else (0, 0)
-        if last and (last.position >= moved_end or last.id > offset):
+        moved, moved_end = markers[-1] if markers else (0, 0)
+        if last and (last.position >= moved_end or last.id > moved):
             return _Moving(last)
-        return _Unused(offset, moved_end, reads[0].next_position or 0)
+        return _Unused(Offset(moved, 0), moved_end, reads[0].next_position or 0)
+
+    def _settle(self, last: _Numbered, offset: Offset) -> _Settled:
+        known = self._settled
+        if known and known.offset == offset:
+            settled = replace(known, highest_id=last.id)
+        else:
+            settled = _Settled(offset, self._find_offset_from(offset.total, last.position), last.id)
+        self._settled = settled
+        return settled
 
     def _awaits_move(self) -> bool:
         return self._client.stream_version(self._layout.moving_stream) >= 0 and not self._read_markers()
@@ -142,14 +182,25 @@ class Numbering:
             return []
         return [(read_notification_id(event, MOVED), event.position) for event in events]
 
-    def _find_moved_end(self, offset: int, appended_position: int, markers: list[tuple[int, int]]) -> int:
+    def _find_offset_from(self, offset: int, appended_position: int) -> int:
         if offset == 0:
             return 0
         # A repeated marker can follow appended events.
-        for highest_id, position in markers:
+        for highest_id, position in self._read_markers():
             if highest_id == offset and position < appended_position:
                 return position
         return self._search(offset, appended_position)
+
+    def _skip_removed(self, notification_id: int, position: int, newest: Offset) -> int:
+        """Moves the result of a search for an id of an earlier history behind the removed events up to that id."""
+        following = self._find_nearest(position, backward=False)
+        if not following:
+            return position
+        if following.offset and following.offset.total < notification_id:
+            return notification_id - following.offset.total
+        previous = self._find_nearest(position - 1, backward=True) if position else None
+        offset = previous.offset.total if previous and previous.offset else newest.moved
+        return min(notification_id - offset, following.position)
 
     def _search(self, notification_id: int, end: int) -> int:
         """Returns the position after the last event up to this id. No event from `end` on has such an id."""

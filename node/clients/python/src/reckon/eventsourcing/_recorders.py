@@ -77,9 +77,7 @@ class ReckonApplicationRecorder(ReckonAggregateRecorder, ApplicationRecorder):
         after = start - 1 if start is not None and inclusive_of_start else start
         selection = self._select_topics(topics)
         # A follower names the last id that it has processed. Any other start is only a bound.
-        if not inclusive_of_start:
-            self._storage.sequence.check_processed(selection, start)
-        return self._storage.sequence.select(selection, after, stop, limit)
+        return self._storage.sequence.select(selection, after, stop, limit, is_processed=not inclusive_of_start)
 
     @convert_errors()
     def max_notification_id(self) -> int | None:

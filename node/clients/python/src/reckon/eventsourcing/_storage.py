@@ -8,8 +8,9 @@ from eventsourcing.persistence import IntegrityError, StoredEvent, Tracking
 import reckon
 
 from ._aggregates import Aggregates
+from ._connection import Connection
 from ._history import History
-from ._layout import NOTIFICATION_OFFSET, ORIGINATOR_VERSION, Layout, build_event, compute_id
+from ._layout import ORIGINATOR_VERSION, Layout, Offset, build_event
 from ._numbering import Numbering
 from ._sequence import ApplicationSequence, LossPolicy
 from ._tracking import TrackingStreams
@@ -18,12 +19,13 @@ from ._tracking import TrackingStreams
 class Storage:
     """The streams of one application in a store. Threads can share it."""
 
-    def __init__(self, client: reckon.Client, layout: Layout, losses: LossPolicy) -> None:
+    def __init__(self, client: Connection, layout: Layout, losses: LossPolicy) -> None:
         self.client = client
         self.layout = layout
         self.losses = losses
         self.numbering = Numbering(client, layout)
-        self.sequence = ApplicationSequence(client, self.numbering, History(client, layout, self.numbering))
+        self.history = History(client, layout, self.numbering)
+        self.sequence = ApplicationSequence(client, self.numbering, self.history)
         self.aggregates = Aggregates(client, layout)
         self.tracking = TrackingStreams(client, layout)
 
@@ -32,12 +34,13 @@ class Storage:
         if not stored_events and tracking is None:
             return []
         groups = self._group(stored_events)
-        offset = 0
-        if groups:
-            offset = self.numbering.require_offset()
-        else:
-            self.numbering.require_finished_move()
-        appended = self._append(groups, offset, tracking)
+        while True:
+            offset = self._choose_offset(has_events=bool(groups))
+            try:
+                appended = self._append(groups, offset, tracking)
+                break
+            except reckon.HistoryChangedError as refusal:
+                self.numbering.adopt_history(refusal)
 
         if tracking:
             self.tracking.remember(tracking, appended)
@@ -47,9 +50,15 @@ class Storage:
         for stream, events in groups.items():
             self.aggregates.remember_base(stream, events[-1].originator_version, appended.versions[stream])
             for event in events:
-                ids[id(event)] = compute_id(position, offset)
+                ids[id(event)] = offset.compute_id(position)
                 position += 1
         return [ids[id(event)] for event in stored_events]
+
+    def _choose_offset(self, *, has_events: bool) -> Offset:
+        if has_events:
+            return self.numbering.require_offset()
+        self.numbering.require_finished_move()
+        return Offset(0, 0)
 
     def _group(self, stored_events: Sequence[StoredEvent]) -> dict[str, list[StoredEvent]]:
         groups: dict[str, list[StoredEvent]] = {}
@@ -64,7 +73,9 @@ class Storage:
             group.append(event)
         return groups
 
-    def _append(self, groups: dict[str, list[StoredEvent]], offset: int, tracking: Tracking | None) -> reckon.Appended:
+    def _append(
+        self, groups: dict[str, list[StoredEvent]], offset: Offset, tracking: Tracking | None
+    ) -> reckon.Appended:
         """The client repeats a call with the same event ids. This loop repeats only appends that were refused."""
         parts = {stream: self._build_append(stream, events, offset) for stream, events in groups.items()}
         # Only a read can tell whether the version 1 begins a stream or continues it.
@@ -72,7 +83,8 @@ class Storage:
         tracked = [self.tracking.build_append(tracking)] if tracking else []
         while True:
             try:
-                return self.client.append_many([*parts.values(), *tracked])
+                # A tracking record has no id, so it fits any history.
+                return self.client.append_to_history(offset.history if groups else None, [*parts.values(), *tracked])
             except reckon.WrongExpectedVersionError as conflict:
                 stream = conflict.stream
                 if tracking and stream == tracked[0].stream:
@@ -92,9 +104,9 @@ class Storage:
                     f"the version {first_version} is not the next one of the stream {stream}"
                 ) from conflict
 
-    def _build_append(self, stream: str, events: list[StoredEvent], offset: int) -> reckon.StreamAppend:
+    def _build_append(self, stream: str, events: list[StoredEvent], offset: Offset) -> reckon.StreamAppend:
         new_events = [
-            build_event(it.topic, it.state, {ORIGINATOR_VERSION: it.originator_version, NOTIFICATION_OFFSET: offset})
+            build_event(it.topic, it.state, {ORIGINATOR_VERSION: it.originator_version} | offset.build_metadata())
             for it in events
         ]
         expect = self.aggregates.guess_expectation(stream, events[0].originator_version)

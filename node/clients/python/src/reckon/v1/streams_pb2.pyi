@@ -52,12 +52,14 @@ CHANGE_DELETED: Change
 CHANGE_TOMBSTONED: Change
 
 class AppendRequest(_message.Message):
-    __slots__ = ("appends", "condition")
+    __slots__ = ("appends", "condition", "history")
     APPENDS_FIELD_NUMBER: _ClassVar[int]
     CONDITION_FIELD_NUMBER: _ClassVar[int]
+    HISTORY_FIELD_NUMBER: _ClassVar[int]
     appends: _containers.RepeatedCompositeFieldContainer[StreamAppend]
     condition: AppendCondition
-    def __init__(self, appends: _Optional[_Iterable[_Union[StreamAppend, _Mapping]]] = ..., condition: _Optional[_Union[AppendCondition, _Mapping]] = ...) -> None: ...
+    history: int
+    def __init__(self, appends: _Optional[_Iterable[_Union[StreamAppend, _Mapping]]] = ..., condition: _Optional[_Union[AppendCondition, _Mapping]] = ..., history: _Optional[int] = ...) -> None: ...
 
 class AppendCondition(_message.Message):
     __slots__ = ("query", "from_position", "after_position", "accept_incomplete")
@@ -226,12 +228,14 @@ class EventBatch(_message.Message):
     def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., filter_failures: _Optional[_Union[_filter_pb2.FilterFailures, _Mapping]] = ..., overtaken: _Optional[bool] = ..., continue_at: _Optional[int] = ..., doubt: _Optional[bool] = ..., removed_position: _Optional[int] = ..., upcast_revisions: _Optional[_Iterable[_Union[UpcastRevision, _Mapping]]] = ...) -> None: ...
 
 class UpcastRevision(_message.Message):
-    __slots__ = ("event_type", "revision")
+    __slots__ = ("event_type", "revision", "registered_at_us")
     EVENT_TYPE_FIELD_NUMBER: _ClassVar[int]
     REVISION_FIELD_NUMBER: _ClassVar[int]
+    REGISTERED_AT_US_FIELD_NUMBER: _ClassVar[int]
     event_type: str
     revision: str
-    def __init__(self, event_type: _Optional[str] = ..., revision: _Optional[str] = ...) -> None: ...
+    registered_at_us: int
+    def __init__(self, event_type: _Optional[str] = ..., revision: _Optional[str] = ..., registered_at_us: _Optional[int] = ...) -> None: ...
 
 class ReadAllRequest(_message.Message):
     __slots__ = ("direction", "start_from", "limit", "consistency", "include_system", "since_us", "until_us", "filter", "upcast", "accept_unconverted")

@@ -9,7 +9,7 @@ from typing import ClassVar as _ClassVar, Optional as _Optional, Union as _Union
 DESCRIPTOR: _descriptor.FileDescriptor
 
 class ImportRequest(_message.Message):
-    __slots__ = ("events", "preserve", "allow_plain", "whole_streams", "preceding_event_ids", "accept_incomplete", "accept_out_of_order")
+    __slots__ = ("events", "preserve", "allow_plain", "whole_streams", "preceding_event_ids", "accept_incomplete", "accept_out_of_order", "overtaken_versions", "follows_stored_events")
     class PrecedingEventIdsEntry(_message.Message):
         __slots__ = ("key", "value")
         KEY_FIELD_NUMBER: _ClassVar[int]
@@ -17,6 +17,13 @@ class ImportRequest(_message.Message):
         key: str
         value: str
         def __init__(self, key: _Optional[str] = ..., value: _Optional[str] = ...) -> None: ...
+    class OvertakenVersionsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: OvertakenVersions
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[OvertakenVersions, _Mapping]] = ...) -> None: ...
     EVENTS_FIELD_NUMBER: _ClassVar[int]
     PRESERVE_FIELD_NUMBER: _ClassVar[int]
     ALLOW_PLAIN_FIELD_NUMBER: _ClassVar[int]
@@ -24,6 +31,8 @@ class ImportRequest(_message.Message):
     PRECEDING_EVENT_IDS_FIELD_NUMBER: _ClassVar[int]
     ACCEPT_INCOMPLETE_FIELD_NUMBER: _ClassVar[int]
     ACCEPT_OUT_OF_ORDER_FIELD_NUMBER: _ClassVar[int]
+    OVERTAKEN_VERSIONS_FIELD_NUMBER: _ClassVar[int]
+    FOLLOWS_STORED_EVENTS_FIELD_NUMBER: _ClassVar[int]
     events: _containers.RepeatedCompositeFieldContainer[_event_pb2.Event]
     preserve: bool
     allow_plain: bool
@@ -31,16 +40,35 @@ class ImportRequest(_message.Message):
     preceding_event_ids: _containers.ScalarMap[str, str]
     accept_incomplete: bool
     accept_out_of_order: bool
-    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., preserve: _Optional[bool] = ..., allow_plain: _Optional[bool] = ..., whole_streams: _Optional[bool] = ..., preceding_event_ids: _Optional[_Mapping[str, str]] = ..., accept_incomplete: _Optional[bool] = ..., accept_out_of_order: _Optional[bool] = ...) -> None: ...
+    overtaken_versions: _containers.MessageMap[str, OvertakenVersions]
+    follows_stored_events: bool
+    def __init__(self, events: _Optional[_Iterable[_Union[_event_pb2.Event, _Mapping]]] = ..., preserve: _Optional[bool] = ..., allow_plain: _Optional[bool] = ..., whole_streams: _Optional[bool] = ..., preceding_event_ids: _Optional[_Mapping[str, str]] = ..., accept_incomplete: _Optional[bool] = ..., accept_out_of_order: _Optional[bool] = ..., overtaken_versions: _Optional[_Mapping[str, OvertakenVersions]] = ..., follows_stored_events: _Optional[bool] = ...) -> None: ...
+
+class OvertakenVersions(_message.Message):
+    __slots__ = ("first", "last")
+    FIRST_FIELD_NUMBER: _ClassVar[int]
+    LAST_FIELD_NUMBER: _ClassVar[int]
+    first: int
+    last: int
+    def __init__(self, first: _Optional[int] = ..., last: _Optional[int] = ...) -> None: ...
 
 class ImportResponse(_message.Message):
-    __slots__ = ("imported", "skipped", "ended_preservation", "removed")
+    __slots__ = ("imported", "skipped", "ended_preservation", "removed", "overtaken_versions")
+    class OvertakenVersionsEntry(_message.Message):
+        __slots__ = ("key", "value")
+        KEY_FIELD_NUMBER: _ClassVar[int]
+        VALUE_FIELD_NUMBER: _ClassVar[int]
+        key: str
+        value: OvertakenVersions
+        def __init__(self, key: _Optional[str] = ..., value: _Optional[_Union[OvertakenVersions, _Mapping]] = ...) -> None: ...
     IMPORTED_FIELD_NUMBER: _ClassVar[int]
     SKIPPED_FIELD_NUMBER: _ClassVar[int]
     ENDED_PRESERVATION_FIELD_NUMBER: _ClassVar[int]
     REMOVED_FIELD_NUMBER: _ClassVar[int]
+    OVERTAKEN_VERSIONS_FIELD_NUMBER: _ClassVar[int]
     imported: int
     skipped: int
     ended_preservation: bool
     removed: int
-    def __init__(self, imported: _Optional[int] = ..., skipped: _Optional[int] = ..., ended_preservation: _Optional[bool] = ..., removed: _Optional[int] = ...) -> None: ...
+    overtaken_versions: _containers.MessageMap[str, OvertakenVersions]
+    def __init__(self, imported: _Optional[int] = ..., skipped: _Optional[int] = ..., ended_preservation: _Optional[bool] = ..., removed: _Optional[int] = ..., overtaken_versions: _Optional[_Mapping[str, OvertakenVersions]] = ...) -> None: ...

@@ -2,7 +2,7 @@
 
 use reckon_api::{Client, Reason, v1};
 use reckon_import::limits::{REQUEST_BYTES, REQUEST_EVENTS_MAX};
-use reckon_import::{ImportError, Loader, Place, Report, Row, Rules, Stop};
+use reckon_import::{ImportError, Loader, Place, Row, Rules, Stop};
 
 use super::convert::Entry;
 use super::entries::Reading;
@@ -28,10 +28,9 @@ pub async fn run(
         loader: Loader::new(client, rules, print_notice),
         held,
         remarks: Remarks::new(reading),
-        order: StoredOrder::default(),
     };
     let ended = run.store_all(output).await.and_then(|()| run.held.finish());
-    let Run { loader: Loader { mut report, .. }, held, mut remarks, order, .. } = run;
+    let Run { loader: Loader { mut report, .. }, held, mut remarks, .. } = run;
     report.skipped += held.removed;
     report.removed += held.removed;
     output.notices(report.notices())?;
@@ -40,9 +39,6 @@ pub async fn run(
     }
     ended?;
     output.notices(remarks.finish(&report.findings, report.imported > 0))?;
-    if order.differs {
-        output.notice("some events are stored after events that follow them in the file and were already stored")?;
-    }
     if output.is_json() { output.json(&report) } else { output.line(&report.text()) }
 }
 
@@ -52,7 +48,6 @@ struct Run<'a> {
     loader: Loader<'a>,
     held: HeldStreams,
     remarks: Remarks<'a>,
-    order: StoredOrder,
 }
 
 impl Run<'_> {
@@ -92,9 +87,7 @@ impl Run<'_> {
 
     /// Stores and removes the rows.
     async fn store(&mut self, rows: &mut Vec<Row>, output: &mut Output) -> Result<(), Failure> {
-        let before = (self.loader.report.imported, self.loader.report.skipped);
         self.store_unless_held(rows).await?;
-        self.order.check(self.client, rows, before, &self.loader.report).await;
         for row in rows.drain(..).filter(|row| row.follows_removal) {
             output.notice(&self.describe_removal(&row.event))?;
         }
@@ -173,37 +166,4 @@ impl Run<'_> {
              them here too, {how} after the last import"
         )
     }
-}
-
-/// Finds out whether new events are stored after events that follow them in the file.
-#[derive(Debug, Default)]
-struct StoredOrder {
-    /// The first event id of the first request that has stored events.
-    first_imported: Option<String>,
-    differs: bool,
-}
-
-impl StoredOrder {
-    /// `before` has the numbers of imported and skipped events before these rows.
-    async fn check(&mut self, client: &Client, rows: &[Row], before: (u64, u64), report: &Report) {
-        let (Some(first), Some(last)) = (rows.first(), rows.last()) else { return };
-        if report.imported > before.0 {
-            self.first_imported.get_or_insert_with(|| first.event.event_id.clone());
-        }
-        if let Some(first) = &self.first_imported
-            && report.skipped > before.1
-            && !self.differs
-        {
-            self.differs = is_stored_after(client, first, &last.event.event_id).await;
-        }
-    }
-}
-
-/// Whether an event has a higher position than another one. False if the caller may not read them.
-async fn is_stored_after(client: &Client, event_id: &str, other_id: &str) -> bool {
-    let position = async |event_id: &str| {
-        let request = v1::GetEventRequest { event_id: event_id.to_owned(), ..Default::default() };
-        client.get_event(request).await.ok().map(|event| event.position)
-    };
-    position(event_id).await.zip(position(other_id).await).is_some_and(|(own, other)| own > other)
 }

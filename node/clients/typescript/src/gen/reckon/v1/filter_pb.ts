@@ -244,7 +244,7 @@ export type FilterFailures = Message<"reckon.v1.FilterFailures"> & {
   events: bigint;
 
   /**
-   * How many of them lack a field that the expression reads. In the others, a value has another type or is invalid.
+   * How many of them lack a field that the expression reads, or have null there. In the others, a value has another type or is invalid.
    *
    * @generated from field: uint64 missing_fields = 2;
    */

@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/transfer.proto.
  */
 export const file_reckon_v1_transfer: GenFile = /*@__PURE__*/
-  fileDesc("ChhyZWNrb24vdjEvdHJhbnNmZXIucHJvdG8SCXJlY2tvbi52MSKvAgoNSW1wb3J0UmVxdWVzdBIgCgZldmVudHMYASADKAsyEC5yZWNrb24udjEuRXZlbnQSEAoIcHJlc2VydmUYAiABKAgSEwoLYWxsb3dfcGxhaW4YAyABKAgSFQoNd2hvbGVfc3RyZWFtcxgEIAEoCBJMChNwcmVjZWRpbmdfZXZlbnRfaWRzGAUgAygLMi8ucmVja29uLnYxLkltcG9ydFJlcXVlc3QuUHJlY2VkaW5nRXZlbnRJZHNFbnRyeRIZChFhY2NlcHRfaW5jb21wbGV0ZRgGIAEoCBIbChNhY2NlcHRfb3V0X29mX29yZGVyGAcgASgIGjgKFlByZWNlZGluZ0V2ZW50SWRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ASJgCg5JbXBvcnRSZXNwb25zZRIQCghpbXBvcnRlZBgBIAEoBBIPCgdza2lwcGVkGAIgASgEEhoKEmVuZGVkX3ByZXNlcnZhdGlvbhgDIAEoCBIPCgdyZW1vdmVkGAQgASgEMmAKCFRyYW5zZmVyElQKBkltcG9ydBIYLnJlY2tvbi52MS5JbXBvcnRSZXF1ZXN0GhkucmVja29uLnYxLkltcG9ydFJlc3BvbnNlIhWyhRwNc3RyZWFtL2FwcGVuZLiFHAFCPwoNZGV2LnJlY2tvbi52MUINVHJhbnNmZXJQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z", [file_reckon_v1_event, file_reckon_v1_rights]);
+  fileDesc("ChhyZWNrb24vdjEvdHJhbnNmZXIucHJvdG8SCXJlY2tvbi52MSLzAwoNSW1wb3J0UmVxdWVzdBIgCgZldmVudHMYASADKAsyEC5yZWNrb24udjEuRXZlbnQSEAoIcHJlc2VydmUYAiABKAgSEwoLYWxsb3dfcGxhaW4YAyABKAgSFQoNd2hvbGVfc3RyZWFtcxgEIAEoCBJMChNwcmVjZWRpbmdfZXZlbnRfaWRzGAUgAygLMi8ucmVja29uLnYxLkltcG9ydFJlcXVlc3QuUHJlY2VkaW5nRXZlbnRJZHNFbnRyeRIZChFhY2NlcHRfaW5jb21wbGV0ZRgGIAEoCBIbChNhY2NlcHRfb3V0X29mX29yZGVyGAcgASgIEksKEm92ZXJ0YWtlbl92ZXJzaW9ucxgIIAMoCzIvLnJlY2tvbi52MS5JbXBvcnRSZXF1ZXN0Lk92ZXJ0YWtlblZlcnNpb25zRW50cnkSHQoVZm9sbG93c19zdG9yZWRfZXZlbnRzGAkgASgIGjgKFlByZWNlZGluZ0V2ZW50SWRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARpWChZPdmVydGFrZW5WZXJzaW9uc0VudHJ5EgsKA2tleRgBIAEoCRIrCgV2YWx1ZRgCIAEoCzIcLnJlY2tvbi52MS5PdmVydGFrZW5WZXJzaW9uczoCOAEiMAoRT3ZlcnRha2VuVmVyc2lvbnMSDQoFZmlyc3QYASABKAQSDAoEbGFzdBgCIAEoBCKGAgoOSW1wb3J0UmVzcG9uc2USEAoIaW1wb3J0ZWQYASABKAQSDwoHc2tpcHBlZBgCIAEoBBIaChJlbmRlZF9wcmVzZXJ2YXRpb24YAyABKAgSDwoHcmVtb3ZlZBgEIAEoBBJMChJvdmVydGFrZW5fdmVyc2lvbnMYBSADKAsyMC5yZWNrb24udjEuSW1wb3J0UmVzcG9uc2UuT3ZlcnRha2VuVmVyc2lvbnNFbnRyeRpWChZPdmVydGFrZW5WZXJzaW9uc0VudHJ5EgsKA2tleRgBIAEoCRIrCgV2YWx1ZRgCIAEoCzIcLnJlY2tvbi52MS5PdmVydGFrZW5WZXJzaW9uczoCOAEyYAoIVHJhbnNmZXISVAoGSW1wb3J0EhgucmVja29uLnYxLkltcG9ydFJlcXVlc3QaGS5yZWNrb24udjEuSW1wb3J0UmVzcG9uc2UiFbKFHA1zdHJlYW0vYXBwZW5kuIUcAUI/Cg1kZXYucmVja29uLnYxQg1UcmFuc2ZlclByb3RvUAFaHXJlY2tvbi5kZXYvcmVja29uL3YxO3JlY2tvbnYxYgZwcm90bzM", [file_reckon_v1_event, file_reckon_v1_rights]);
 
 /**
  * @generated from message reckon.v1.ImportRequest
@@ -72,6 +72,21 @@ export type ImportRequest = Message<"reckon.v1.ImportRequest"> & {
    * @generated from field: bool accept_out_of_order = 7;
    */
   acceptOutOfOrder: boolean;
+
+  /**
+   * By stream, the first entry that an answer to this source has had. An event that is stored with one of these versions
+   * is refused, because it proves that the source has another order. At most 1,000 entries.
+   *
+   * @generated from field: map<string, reckon.v1.OvertakenVersions> overtaken_versions = 8;
+   */
+  overtakenVersions: { [key: string]: OvertakenVersions };
+
+  /**
+   * An earlier answer to this source has counted events as already stored.
+   *
+   * @generated from field: bool follows_stored_events = 9;
+   */
+  followsStoredEvents: boolean;
 };
 
 /**
@@ -80,6 +95,30 @@ export type ImportRequest = Message<"reckon.v1.ImportRequest"> & {
  */
 export const ImportRequestSchema: GenMessage<ImportRequest> = /*@__PURE__*/
   messageDesc(file_reckon_v1_transfer, 0);
+
+/**
+ * The versions of a stream that precede an imported event, although the source has not had them before it.
+ *
+ * @generated from message reckon.v1.OvertakenVersions
+ */
+export type OvertakenVersions = Message<"reckon.v1.OvertakenVersions"> & {
+  /**
+   * @generated from field: uint64 first = 1;
+   */
+  first: bigint;
+
+  /**
+   * @generated from field: uint64 last = 2;
+   */
+  last: bigint;
+};
+
+/**
+ * Describes the message reckon.v1.OvertakenVersions.
+ * Use `create(OvertakenVersionsSchema)` to create a new message.
+ */
+export const OvertakenVersionsSchema: GenMessage<OvertakenVersions> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_transfer, 1);
 
 /**
  * @generated from message reckon.v1.ImportResponse
@@ -112,6 +151,13 @@ export type ImportResponse = Message<"reckon.v1.ImportResponse"> & {
    * @generated from field: uint64 removed = 4;
    */
   removed: bigint;
+
+  /**
+   * By stream. Pass them on in the later requests of the same source.
+   *
+   * @generated from field: map<string, reckon.v1.OvertakenVersions> overtaken_versions = 5;
+   */
+  overtakenVersions: { [key: string]: OvertakenVersions };
 };
 
 /**
@@ -119,7 +165,7 @@ export type ImportResponse = Message<"reckon.v1.ImportResponse"> & {
  * Use `create(ImportResponseSchema)` to create a new message.
  */
 export const ImportResponseSchema: GenMessage<ImportResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_transfer, 1);
+  messageDesc(file_reckon_v1_transfer, 2);
 
 /**
  * Imports the events of another store. To export events, use `Streams.ReadAll`. Needs feature level 5.
