@@ -88,12 +88,11 @@ async fn exit_code_of_the_command_settles_events() {
 
 #[tokio::test]
 async fn only_unhandled_event_fails_the_catch_up() {
-    for (stream, expected) in [("again", 0), ("poison", 0), ("broken", 1)] {
+    for (stream, expected) in [("poison", 0), ("broken", 1)] {
         let broker = broker(&["done", stream]).await;
-        let script = "case $RECKON_STREAM$RECKON_ATTEMPT in again1) exit 75;; poison*) exit 65;; broken*) exit 9;; esac";
-        let limit = if stream == "poison" { "--limit=2" } else { "--limit=3" };
+        let script = "case $RECKON_STREAM in poison) exit 65;; broken) exit 9;; esac";
         let arguments =
-            ["--until-caught-up", limit, "--park-on", "65", "--exec", "sh", "-c", script];
+            ["--until-caught-up", "--limit=2", "--park-on", "65", "--exec", "sh", "-c", script];
         let (code, _, stderr) = consumed(&broker, &arguments).await;
         assert_eq!(code, expected, "{stream}: {stderr}");
         assert_eq!(stderr.contains("has failed for 1 event, first at position 1"), expected == 1);

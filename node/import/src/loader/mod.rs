@@ -8,7 +8,7 @@ mod passed_streams;
 mod report;
 
 use reckon_api::client::Error;
-use reckon_api::{Client, canonical_id, v1};
+use reckon_api::{Client, Reason, canonical_id, v1};
 
 pub use self::error::{ImportError, SORT_HINT, Stop};
 pub use self::gaps::{GAP_TYPE, fill_gap, gap_start};
@@ -138,8 +138,7 @@ impl<'a> Loader<'a> {
                     count
                 }
                 Err(error) if error.retryable() => return Err(ImportError::of(&rows[0], error)),
-                // A smaller request would lack the later event, and pass.
-                Err(error) if error.value("later_event_id").is_some() => {
+                Err(error) if self.depends_on_other_rows(&error) => {
                     let index = find_refused(&error, &rows[..count]).unwrap_or_default();
                     Box::pin(self.store(&mut rows[..index])).await?;
                     return Err(ImportError::of(&rows[index], error));
@@ -173,6 +172,13 @@ impl<'a> Loader<'a> {
             rows = &mut rows[done..];
         }
         Ok(())
+    }
+
+    /// Whether a smaller request could pass, because it would lack the rows that show another order.
+    fn depends_on_other_rows(&self, refusal: &Error) -> bool {
+        let may_be_removed = refusal.reason() == Some(Reason::EventsMissing);
+        refusal.value("later_event_id").is_some()
+            || (may_be_removed && self.rules.versions == Versions::Assigned)
     }
 
     /// The number of rows for the next request. It ends before a row whose time must not be changed.

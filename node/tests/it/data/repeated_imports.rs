@@ -25,9 +25,9 @@ async fn first_event(client: &Client, stream: &str) -> v1::Event {
 async fn wait_for_reclaim(client: &Client, removed: v1::Event) {
     let events = vec![v1::Event { epoch_us: 0, ..removed }];
     let request = v1::ImportRequest { events, ..Default::default() };
+    // A quiet store reclaims a file that has lost a fifth of its events. Further appends would lower that share.
+    client.checkpoint(true).await.unwrap();
     eventually("the event is reclaimed", || async {
-        append(client, "other", vec![event("T", "1")]).await;
-        client.checkpoint(true).await.unwrap();
         match client.import(request.clone()).await {
             Ok(answer) => assert_eq!((answer.imported, answer.removed), (0, 1)),
             Err(error) => {
@@ -78,12 +78,12 @@ async fn first_readable_event_settles_reclaimed_ones() {
 async fn reversed_file_repeats_no_reclaimed_event() {
     let (store, client) = one_node(&[RECLAIM_SOON]).await;
     let node = &store.nodes[0];
-    reckon(node, &Input::new(&lines("a", 0..3)).import(""));
+    reckon(node, &Input::new(&lines("a", 0..5)).import(""));
     let removed = first_event(&client, "a").await;
-    reckon(node, &["stream", "truncate", "a", "--before", "1"]);
+    reckon(node, &["stream", "truncate", "a", "--before", "3"]);
     wait_for_reclaim(&client, removed).await;
-    let reversed = Input::new(&[2, 1, 0].map(|number| lines("a", number..number + 1)).concat());
-    assert_has(&reckon_fails(node, &reversed.import("")), "left out 1 event");
+    let reversed = [4, 3, 2, 1, 0].map(|number| lines("a", number..number + 1)).concat();
+    assert_has(&reckon_fails(node, &Input::new(&reversed).import("")), "left out 3 events");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
