@@ -14,7 +14,7 @@ use serde::Serialize;
 use tonic::Code;
 
 use crate::format::{FAILURE, FAINT, Format, paint, wants_colour};
-use crate::invocation::is_plugin;
+use crate::invocation::runs_as_plugin;
 
 const EXIT_REFUSED: u8 = 1;
 const EXIT_USAGE: u8 = 2;
@@ -281,7 +281,7 @@ impl Failure {
 }
 
 fn endpoint_hint() -> &'static str {
-    if std::env::args_os().next().is_some_and(|program| is_plugin(program.as_ref())) {
+    if runs_as_plugin() {
         "`kubectl describe eventstore` shows why a store is not ready"
     } else {
         "set --endpoint to the address of the store, or start one here with `reckon-node dev`"

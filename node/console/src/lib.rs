@@ -9,6 +9,7 @@ mod findings;
 mod guard;
 mod html;
 mod limits;
+mod login;
 mod pages;
 mod query;
 mod reading;
@@ -25,6 +26,7 @@ use futures::future::BoxFuture;
 use reckon_api::Client;
 
 use failure::Failure;
+pub use login::Login;
 use pages::{
     event, links, members, overview, parked, schemas, search, stream, streams, subscriptions, types,
 };
@@ -37,7 +39,7 @@ pub struct Options {
     pub write: bool,
 }
 
-/// Returns all pages. They have the rights of `client` and no login, so serve them only on a loopback address.
+/// Returns all pages. They have the rights of `client`, so serve them only on loopback, and with a [`Login`] for credentials.
 pub fn router(client: Client, options: Options) -> Router {
     // The pages show the events that remain, and say what they lack.
     let client = client.accept_incomplete();

@@ -10,7 +10,7 @@ use reckon_testkit::{
     Ports, QUICK_RECLAIM, Store, add_past, command_line, copy_folder, eventually, three_nodes,
 };
 use tempfile::TempDir;
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio::process::{Child, Command};
 
@@ -134,10 +134,20 @@ async fn overview_asks_restricted_reader_for_a_prefix() {
     let mut command = Command::new(command_line());
     command.args(["console", "--port", &port.to_string(), "-e", &store.node(0).endpoint()]);
     command.env("RECKON_CA_FILE", store.folder(0).join("..data/ca.crt"));
-    let _console =
-        command.env("RECKON_TOKEN", store.token("shop/cart")).kill_on_drop(true).spawn().unwrap();
+    command.env("RECKON_TOKEN", store.token("shop/cart")).stdout(std::process::Stdio::piped());
+    let mut console = command.kill_on_drop(true).spawn().unwrap();
+    let mut printed = tokio::io::BufReader::new(console.stdout.take().unwrap()).lines();
+    let line = printed.next_line().await.unwrap().unwrap();
+    let (_, token) = line.split_once("/?token=").unwrap();
+    let cookie = format!("reckon-{port}={token}");
+    let other_cookie = format!("{LOCAL}\r\ncookie: reckon-{port}=0");
+    for (page, headers) in [("/", LOCAL), ("/?token=0", LOCAL), ("/streams", &other_cookie)] {
+        assert!(fetch(port, &format!("GET {page}"), headers).await.starts_with("HTTP/1.1 403"));
+    }
+    assert!(fetch(port, &format!("GET /?token={token}"), LOCAL).await.contains(&cookie));
+    let headers = format!("{LOCAL}\r\ncookie: other=1; {cookie}");
     for (page, text) in [("/", r#"action="/streams""#), ("/streams?prefix=carts-", "No streams")] {
-        let answer = fetch(port, &format!("GET {page}"), LOCAL).await;
+        let answer = fetch(port, &format!("GET {page}"), &headers).await;
         assert!(answer.starts_with("HTTP/1.1 200") && answer.contains(text), "{page}: {answer}");
     }
 }
