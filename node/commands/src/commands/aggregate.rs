@@ -277,7 +277,7 @@ fn print_state(answer: v1::AggregateResponse, output: &mut Output) -> Result<(),
     if output.is_json() {
         return output.json(&PrintedState { state, covered: answer.covered.into() });
     }
-    output.line(state.get())
+    output.json(&state)
 }
 
 #[derive(Debug, Serialize)]

@@ -30,6 +30,7 @@ pub struct Output {
     pub confirmation: Confirmation,
     format: Format,
     colour: bool,
+    is_terminal: bool,
     to: Box<dyn Write>,
     completeness: Completeness,
 }
@@ -47,14 +48,16 @@ enum Completeness {
 impl Output {
     pub fn to_stdout(format: Format) -> Self {
         let stdout = io::stdout();
-        let colour = format == Format::Text && wants_colour(stdout.is_terminal());
+        let is_terminal = stdout.is_terminal();
+        let colour = format == Format::Text && wants_colour(is_terminal);
         // A terminal shows each line of slow work at once.
         let to: Box<dyn Write> =
-            if stdout.is_terminal() { Box::new(stdout) } else { Box::new(BufWriter::new(stdout)) };
+            if is_terminal { Box::new(stdout) } else { Box::new(BufWriter::new(stdout)) };
         Self {
             confirmation: Confirmation::Unattended,
             format,
             colour,
+            is_terminal,
             to,
             completeness: Completeness::Optional,
         }
@@ -69,6 +72,7 @@ impl Output {
                 confirmation,
                 format,
                 colour: false,
+                is_terminal: false,
                 to: Box::new(written.clone()),
                 completeness: Completeness::Optional,
             },
@@ -92,14 +96,19 @@ impl Output {
 
     /// Prints one value as one line of JSON.
     pub fn json(&mut self, value: &impl Serialize) -> Result<(), Failure> {
-        serde_json::to_writer(&mut self.to, value)
-            .map_err(|error| Failure::Output(error.into()))?;
+        let failed = |error: serde_json::Error| Failure::Output(error.into());
+        if self.is_terminal {
+            self.bytes(&serde_json::to_vec(value).map_err(failed)?)?;
+        } else {
+            serde_json::to_writer(&mut self.to, value).map_err(failed)?;
+        }
         self.line("")
     }
 
-    /// Prints bytes unchanged.
+    /// Prints bytes unchanged, except the control characters that a terminal would execute.
     pub fn bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
-        self.to.write_all(bytes).map_err(Failure::Output)
+        let escaped = self.is_terminal.then(|| escape_document(&String::from_utf8_lossy(bytes)));
+        self.to.write_all(escaped.as_ref().map_or(bytes, String::as_bytes)).map_err(Failure::Output)
     }
 
     /// Prints a table. Columns whose header is in `numbers` are aligned to the right.
@@ -189,6 +198,15 @@ pub fn escape_control(text: &str) -> String {
         .collect()
 }
 
+/// Like [`escape_control`], for several lines. The escapes are those of JSON, so a string in it keeps its value.
+fn escape_document(text: &str) -> String {
+    let escape = |c: char| {
+        let is_executed = c.is_control() && c != '\n' && c != '\t';
+        if is_executed { format!("\\u{:04x}", u32::from(c)) } else { c.to_string() }
+    };
+    text.replace("\r\n", "\n").chars().map(escape).collect()
+}
+
 /// Formats a time in microseconds since 1970 in RFC 3339. If it is out of range, returns the number.
 pub fn time(epoch_us: u64) -> String {
     i64::try_from(epoch_us)
@@ -267,5 +285,15 @@ mod tests {
     fn times_are_printed_in_rfc_3339() {
         assert_eq!(time(1_700_000_000_123_456), "2023-11-14T22:13:20.123Z");
         assert_eq!(time(u64::MAX), u64::MAX.to_string());
+    }
+
+    #[test]
+    fn only_terminal_gets_escaped_documents() {
+        let data = "a\u{1b}[2J\r\n\tb\u{9b}\r";
+        for (is_terminal, expected) in [(false, data), (true, "a\\u001b[2J\n\tb\\u009b\\u000d")] {
+            let (output, written) = Output::to_memory(Format::Text);
+            Output { is_terminal, ..output }.bytes(data.as_bytes()).unwrap();
+            assert_eq!(written.text(), expected);
+        }
     }
 }

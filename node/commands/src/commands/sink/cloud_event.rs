@@ -18,6 +18,8 @@ use crate::event_json::{is_json, without_mark};
 
 const SPEC_VERSION: &str = "1.0";
 
+const STRUCTURED: &str = "application/cloudevents+json";
+
 /// Characters that are percent-encoded in header values, by section 3.1.3.2 of the binding. Characters outside ASCII
 /// are always encoded.
 const HEADER: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'%');
@@ -49,7 +51,7 @@ impl Mode {
     pub fn write(self, events: &[CloudEvent<'_>]) -> (HeaderMap, Bytes) {
         let (content_type, body) = match (self, events) {
             (Self::Binary, [event, ..]) => return event.binary(),
-            (Self::Structured, [event, ..]) => ("application/cloudevents+json", json(event)),
+            (Self::Structured, [event, ..]) => (STRUCTURED, json(event)),
             (_, events) => ("application/cloudevents-batch+json", json(events)),
         };
         let headers = [(CONTENT_TYPE, HeaderValue::from_static(content_type))];
@@ -189,6 +191,11 @@ impl<'a> CloudEvent<'a> {
                 headers.insert(HeaderName::from_static(name), value);
             }
         }
+        // A receiver would ignore these headers, and take the attributes from the data.
+        if datacontenttype.to_ascii_lowercase().contains("application/cloudevents") {
+            headers.insert(CONTENT_TYPE, HeaderValue::from_static(STRUCTURED));
+            return (headers, json(self));
+        }
         // An invalid content type cannot be sent. The receiver then has to guess the type of the data.
         if let Ok(content_type) = HeaderValue::try_from(*datacontenttype)
             && !content_type.is_empty()
@@ -246,6 +253,16 @@ mod tests {
         }
         assert_eq!(headers.len(), expected.len());
         assert_eq!(body, "{\"a\": 1}");
+    }
+
+    #[test]
+    fn stored_cloud_event_stays_data() {
+        for content_type in [STRUCTURED, "Application/CloudEvents-Batch+JSON; charset=utf-8"] {
+            let stored = delivery(r#"{"subject": "payments-1"}"#, content_type);
+            let (headers, body) = written(Mode::Binary, &stored);
+            assert_eq!(headers["content-type"], STRUCTURED);
+            assert_eq!(body, written(Mode::Structured, &stored).1);
+        }
     }
 
     #[test]
