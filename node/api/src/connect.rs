@@ -426,5 +426,11 @@ pub(crate) fn open_tunnel(
     })
 }
 
+/// Whether the host of a URL is this machine. Calls to it must not go to a proxy.
+pub fn is_loopback(host: &str) -> bool {
+    let host = host.trim_matches(['[', ']']);
+    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
+}
+
 #[cfg(test)]
 mod tests;

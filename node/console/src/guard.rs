@@ -1,12 +1,11 @@
 //! Keeps other web sites in the user's browser from reading or changing the store.
 
-use std::net::IpAddr;
-
 use axum::extract::Request;
 use axum::http::uri::Authority;
 use axum::http::{HeaderValue, Method, StatusCode};
 use axum::middleware::Next;
 use axum::response::{IntoResponse as _, Response};
+use reckon_api::connect::is_loopback;
 
 const HEADERS: [(&str, &str); 5] = [
     (
@@ -36,7 +35,7 @@ fn check(request: &Request) -> Result<(), String> {
     let header = |name| request.headers().get(name).and_then(|it| it.to_str().ok()).unwrap_or("");
     let (host, origin) = (header("host"), header("origin"));
     // The owner of any other name could resolve it to a loopback address (DNS rebinding).
-    if !host.parse().is_ok_and(|host| is_loopback(&host)) {
+    if !host.parse().is_ok_and(|host: Authority| is_loopback(host.host())) {
         return Err(format!("Host is `{host}`, must be localhost or a loopback address\n"));
     }
     let only_reads = matches!(*request.method(), Method::GET | Method::HEAD);
@@ -44,11 +43,6 @@ fn check(request: &Request) -> Result<(), String> {
         return Err(format!("Origin is `{origin}`, must be http://{host}\n"));
     }
     Ok(())
-}
-
-fn is_loopback(authority: &Authority) -> bool {
-    let host = authority.host().trim_matches(['[', ']']);
-    host.eq_ignore_ascii_case("localhost") || host.parse().is_ok_and(|ip: IpAddr| ip.is_loopback())
 }
 
 #[cfg(test)]

@@ -246,11 +246,14 @@ export class Connection {
   }
 
   #open(endpoint: string, pings: boolean): Channel {
-    const serverName = this.url.parameters.server_name ?? endpoint.replace(/^\[|\]?:\d+$/g, "");
+    const host = endpoint.replace(/^\[|\]?:\d+$/g, "");
+    const serverName = this.url.parameters.server_name ?? host;
+    const isLoopback = /^(localhost|127(\.\d+){3}|::1)$/i.test(host);
     const client = new grpc.Client(`dns:${endpoint}`, this.#credentials.forChannel(serverName), {
       "grpc.keepalive_time_ms": pings ? KEEPALIVE_INTERVAL_MS : -1,
       "grpc.keepalive_timeout_ms": KEEPALIVE_TIMEOUT_MS,
       "grpc.max_receive_message_length": MESSAGE_BYTES_MAX,
+      "grpc.enable_http_proxy": isLoopback ? 0 : 1,
       "grpc.enable_retries": 0,
       "grpc.enable_channelz": 0,
       // The shared pool would return the failed connection, with its backoff.

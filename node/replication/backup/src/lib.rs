@@ -38,6 +38,7 @@ mod verify;
 
 pub use alive::SignOfLife;
 pub use connection::aws::aws_endpoint;
+pub use connection::loopback::LoopbackConnector;
 pub use continuous::{Tail, Uploader};
 pub use create::{Created, Source, create};
 pub use error::BackupError;

@@ -48,6 +48,9 @@ impl Destination {
         reckon_api::connect::tls::install_provider();
         let mut builder =
             reqwest::Client::builder().timeout(self.timeout).default_headers(self.headers.clone());
+        if self.url.host().is_some_and(reckon_api::connect::is_loopback) {
+            builder = builder.no_proxy();
+        }
         if !self.has_tls() {
             // The system may have no certificates.
             builder = builder.tls_certs_only([]);

@@ -17,7 +17,7 @@ from ._core.errors import NotSentError, ReckonError
 from ._core.multiplexed_items import MultiplexedItems
 from ._core.short_read import ShortReadCall
 from ._core.transport import Call, Headers, Mailbox
-from ._core.url import Url
+from ._core.url import Url, is_loopback
 from ._credentials import load_credentials
 from ._lease import Connection, Lease
 from ._multiplexer import Multiplexer, Receive
@@ -154,6 +154,8 @@ class Channels[C](ABC):
             # The files were valid before, so a rotation may be in progress.
             raise NotSentError(str(error)) from None
         target, options = f"dns:///{self._url.addresses[index]}", list(_OPTIONS.items())
+        if is_loopback(self._url.addresses[index]):
+            options.append(("grpc.enable_http_proxy", 0))
         if self._url.server_name:
             options.append(("grpc.ssl_target_name_override", self._url.server_name))
         return self._open_secure(target, credentials, options) if credentials else self._open_plain(target, options)

@@ -6,6 +6,7 @@ mod checksums;
 mod environment;
 mod external_account;
 mod hedging;
+pub mod loopback;
 mod timeouts;
 
 use std::ffi::OsString;
@@ -118,8 +119,9 @@ fn configure_google(
     variables: &Variables,
 ) -> object_store::Result<GoogleCloudStorageBuilder> {
     // Batches belong to Google's JSON API, which no other call needs, and which some servers and proxies lack.
-    let builder = GoogleCloudStorageBuilder::from_env().with_disable_bulk_delete(true);
+    let builder = GoogleCloudStorageBuilder::new().with_disable_bulk_delete(true);
     let set = GoogleCloudStorageBuilder::with_config;
+    let builder = environment::apply(builder, variables, "SERVICE_ACCOUNT", set);
     let mut builder = environment::apply(builder, variables, "GOOGLE_", set);
     let options = client_options(variables, "GOOGLE_");
     if let Some(account) = ExternalAccount::find(&builder, &options)? {
@@ -129,8 +131,10 @@ fn configure_google(
 }
 
 fn configure_azure(url: &Url, variables: &Variables) -> MicrosoftAzureBuilder {
-    let builder = MicrosoftAzureBuilder::from_env();
-    environment::apply(builder, variables, "AZURE_", MicrosoftAzureBuilder::with_config)
+    let set = MicrosoftAzureBuilder::with_config;
+    let builder =
+        environment::apply(MicrosoftAzureBuilder::new(), variables, "IDENTITY_ENDPOINT", set);
+    environment::apply(builder, variables, "AZURE_", set)
         .with_url(url.as_str())
         .with_client_options(client_options(variables, "AZURE_"))
         .with_retry(retries())

@@ -7,11 +7,13 @@ use futures::stream;
 use http_body_util::{BodyExt as _, StreamBody};
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse,
-    HttpResponseBody, HttpService, ReqwestConnector,
+    HttpResponseBody, HttpService,
 };
 use object_store::{ClientConfigKey, ClientOptions};
 use reckon_base::limits;
 use tokio::time::Duration;
+
+use super::loopback::LoopbackConnector;
 
 /// Adds these timeouts to a client whose options have no timeout.
 #[derive(Debug)]
@@ -19,7 +21,7 @@ pub(super) struct TimedConnector;
 
 impl HttpConnector for TimedConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let client = ReqwestConnector::default().connect(options)?;
+        let client = LoopbackConnector.connect(options)?;
         let has_timeout = options.get_config_value(&ClientConfigKey::Timeout).is_some();
         Ok(if has_timeout { client } else { HttpClient::new(TimedClient(client)) })
     }

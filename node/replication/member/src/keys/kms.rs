@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, AwsAuthorizer};
-use object_store::client::{HttpConnector as _, HttpRequestBody, ReqwestConnector};
+use object_store::client::{HttpConnector as _, HttpRequestBody};
 use object_store::{ClientConfigKey, ClientOptions};
 use reckon_api::text;
-use reckon_backup::aws_endpoint;
+use reckon_backup::{LoopbackConnector, aws_endpoint};
 use reckon_base::limits;
 use serde_json::{Value, json};
 use url::Url;
@@ -75,8 +75,12 @@ impl Kms {
                 Ok(key) => builder = builder.with_config(key, value),
             }
         }
-        let client = ReqwestConnector::default().connect(&options).map_err(not_reached)?;
-        let bucket = builder.with_client_options(options).build().map_err(not_reached)?;
+        let client = LoopbackConnector.connect(&options).map_err(not_reached)?;
+        let bucket = builder
+            .with_http_connector(LoopbackConnector)
+            .with_client_options(options)
+            .build()
+            .map_err(not_reached)?;
         let credential = bucket.credentials().get_credential().await;
         let credential = credential.map_err(|_cause| KmsError::Credentials)?;
         AwsAuthorizer::new(&credential, "kms", region)

@@ -137,6 +137,10 @@ fn https_client(provider: &Oidc) -> reqwest::Result<reqwest::Client> {
         .user_agent(concat!("reckon/", env!("CARGO_PKG_VERSION")))
         .redirect(reqwest::redirect::Policy::none())
         .timeout(limits::OIDC_FETCH_TIMEOUT);
+    let issuer = reqwest::Url::parse(&provider.issuer);
+    if issuer.is_ok_and(|url| url.host_str().is_some_and(reckon_api::connect::is_loopback)) {
+        builder = builder.no_proxy();
+    }
     if let Some(pem) = &provider.trusted_certificates {
         builder = builder.tls_certs_only(reqwest::Certificate::from_pem_bundle(pem.as_bytes())?);
     }

@@ -108,7 +108,7 @@ async fn answer(
 /// Starts a store that reaches the provider directly, also if the environment names a proxy.
 async fn start_store(policy: &Value) -> SecureStore {
     let mut store = SecureStore::prepare(1, &policy.to_string(), &[]);
-    store.processes.nodes[0].set_variable("NO_PROXY", "127.0.0.1");
+    store.processes.nodes[0].set_variable("HTTPS_PROXY", "http://127.0.0.1:1");
     store.processes.nodes[0].start();
     store.ready().await;
     store

@@ -2,7 +2,7 @@
 
 import re
 from dataclasses import dataclass
-from ipaddress import IPv6Address
+from ipaddress import IPv6Address, ip_address
 from urllib.parse import unquote
 
 from . import limits
@@ -54,6 +54,15 @@ def parse_url(text: str) -> Url:
         raise invalid("multiplex", f"is {multiplex!r}, but must be true or false")
     addresses = tuple(map(_parse_address, hosts.split(",")))
     return Url(addresses, scheme == "reckons" or bool(values), timeout_s, **values, multiplex=multiplex == "true")
+
+
+def is_loopback(address: str) -> bool:
+    """Returns whether HOST:PORT is on this machine."""
+    host = address.rpartition(":")[0].strip("[]")
+    try:
+        return ip_address(host).is_loopback
+    except ValueError:
+        return host.lower() == "localhost"
 
 
 def _parse_address(text: str) -> str:
