@@ -10,7 +10,7 @@ use reckon_testkit::{
 };
 
 use super::standby::{PROMOTE, request_promotion, wait_until_closed};
-use super::support::{BackupFolder, append, back_up, read_everything};
+use super::support::{BackupFolder, append, back_up, read_everything, wait_for_answer};
 use super::uploads::{
     QUIET_TIME_VARIABLE, SHORT_QUIET_TIME_MS, append_and_upload, followed, loss_nonce, prepare,
     start, start_following, uploaded, wait_for_standby, wait_for_status,
@@ -137,6 +137,34 @@ async fn tidying_spares_lost_events_until_told() {
     reckon(new, &["backup", "tidy", "--to", &url, "--discard-lost-events"]);
     let refusal = back_up(old, &url).await.expect_err("the location is tidied");
     assert!(refusal.message().contains("successor has replaced"), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erasure_reaches_backups_of_the_predecessor() {
+    let folder = BackupFolder::new();
+    let url = folder.url();
+    let [source, standby] = start_pair(&url, None).await;
+    let (old, new) = (&source.nodes[0], &standby.nodes[0]);
+    let old_id = old.status().await.expect("a status").cluster_id;
+    reckon(old, &["key", "encrypt", "--prefix", "user-"]);
+    for stream in ["user-1", "user-2"] {
+        append_and_upload(old, stream).await;
+    }
+    switch_to(&standby).await;
+    back_up(new, &url).await.expect("a backup");
+    reckon(new, &["erase", "--stream", "user-1", "--yes"]);
+
+    let mut restored = prepare(1, "");
+    let node = &mut restored.nodes[0];
+    node.set("formation.mode=operator");
+    node.start();
+    wait_for_answer(node).await;
+    let restore = format!(
+        "restore --from {url} --from-cluster-id {old_id} --cluster-id third --activate --accept-incomplete"
+    );
+    reckon(node, &restore.split(' ').collect::<Vec<_>>());
+    assert!(reckon(node, &["read", "user-1"]).contains("(erased)"));
+    assert!(!reckon(node, &["read", "user-2"]).contains("(erased)"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

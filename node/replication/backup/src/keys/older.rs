@@ -1,4 +1,4 @@
-//! The tables that only older backups use: those of earlier lineages, and the single table after the keys were sealed.
+//! The tables that only older backups use: those of earlier lineages and of predecessors, and the single table.
 //! They may have keys that the store has lost, in any page. So an update reads all of them, until a prune removes them.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,19 +32,47 @@ impl Folder {
         &self,
         source: &KeySource,
     ) -> Result<BTreeSet<MasterKeyId>, BackupError> {
+        let mut lineages = self.list_lineages().await?;
+        if lineages.iter().any(|lineage| *lineage > source.lineage) {
+            return Err(self.other_history("a newer epoch"));
+        }
+        lineages.retain(|lineage| *lineage < source.lineage);
+        self.update_tables(lineages, source).await
+    }
+
+    /// Applies the erasures and rewraps of a store to the folders of the stores that it has replaced at this location.
+    /// Returns the master keys that their tables need afterwards.
+    pub async fn update_predecessors(
+        &self,
+        source: &KeySource,
+    ) -> Result<BTreeSet<MasterKeyId>, BackupError> {
+        let succession = source.reader.succession();
+        let mut needed = BTreeSet::new();
+        for predecessor in &succession.predecessors {
+            let folder = self.repository().folder(&predecessor.cluster_id);
+            let lineages = folder.list_lineages().await?;
+            // After a take-over, that store is open again, and keeps its own keys.
+            let is_replaced = folder.replacement().await?.is_some_and(|it| {
+                it.promotion.cluster_id == self.cluster_id()
+                    || succession.has_replaced(&it.promotion.cluster_id)
+            });
+            if is_replaced {
+                needed.extend(folder.update_tables(lineages, source).await?);
+            }
+        }
+        Ok(needed)
+    }
+
+    /// Updates the pages of these lineages, and the single table.
+    async fn update_tables(
+        &self,
+        lineages: impl IntoIterator<Item = crate::Lineage>,
+        source: &KeySource,
+    ) -> Result<BTreeSet<MasterKeyId>, BackupError> {
         let mut tables = Vec::new();
-        for lineage in self.list_lineages().await? {
-            if lineage > source.lineage {
-                return Err(self.other_history("a newer epoch"));
-            }
-            if lineage < source.lineage {
-                tables.extend(
-                    self.list_pages(lineage)
-                        .await?
-                        .into_keys()
-                        .map(|page| self.page(lineage, page)),
-                );
-            }
+        for lineage in lineages {
+            let pages = self.list_pages(lineage).await?.into_keys();
+            tables.extend(pages.map(|page| self.page(lineage, page)));
         }
         if !self.single_table().list().await?.is_empty() {
             tables.push(self.single_table());

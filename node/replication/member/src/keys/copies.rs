@@ -143,7 +143,9 @@ async fn write_table(
         }
         let lineage = Lineage { generation, epoch: identity.epoch };
         let done = last.filter(|last| last.0 == lineage).map(|last| last.1);
-        let needed = folder.update_keys(&KeySource { reader, keyring, lineage }, done).await?;
+        let source = KeySource { reader, keyring, lineage };
+        let mut needed = folder.update_keys(&source, done).await?;
+        needed.extend(folder.update_predecessors(&source).await?);
         Ok(Some(WrittenTable { lineage, needed, is_versioned: folder.has_versions() }))
     };
     // The thread has the timeout, so that it ends before the next attempt begins.
