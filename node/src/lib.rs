@@ -21,7 +21,7 @@ pub use reckon_member::{formation, keys, node, recovery, shutdown};
 pub use reckon_net::{discovery, port};
 pub use reckon_raft as raft;
 pub use reckon_retention::{archive, scavenge};
-pub use reckon_setup::{command, config, logging, monitoring, repair};
+pub use reckon_setup::{command, config, exposure, logging, monitoring, repair};
 
 /// The security folder and TLS, the identity of callers, revocations and the audit log.
 pub mod security {

@@ -8,9 +8,9 @@ use std::process::ExitCode;
 
 use anyhow::Context as _;
 use clap::Parser as _;
-use reckon_node::command::{Cli, Command, check_local};
+use reckon_node::command::{Cli, Command};
 use reckon_node::config::Config;
-use reckon_node::{keys, logging, monitoring, repair, serve};
+use reckon_node::{exposure, keys, logging, monitoring, repair, serve};
 use reckon_security::secrets;
 
 fn main() -> ExitCode {
@@ -50,11 +50,11 @@ fn run() -> anyhow::Result<()> {
             anyhow::bail!("{}", error.to_string().trim_start_matches("error: ").trim_end())
         }
     };
-    let stays_local = command.stays_local();
+    exposure::close_new_files();
     let is_dev = matches!(command, Command::Dev(_));
     let console = command.console();
     let args = match command {
-        Command::Run(args) => args.config,
+        Command::Run(args) => args.into_config_args(),
         Command::Dev(args) => args.into_config_args(),
         Command::Repair { data_dir } => {
             writeln!(std::io::stdout(), "{}", repair::repair_log(&data_dir)?)?;
@@ -70,9 +70,7 @@ fn run() -> anyhow::Result<()> {
         print!("{}", secrets::hide(&config.dump()?));
         return Ok(());
     }
-    if stays_local {
-        check_local(&config)?;
-    }
+    exposure::check(&config)?;
     logging::init(&config.logging)?;
     monitoring::start(&config).context("the thread for monitoring cannot start")?;
     if is_dev {

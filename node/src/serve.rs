@@ -38,7 +38,7 @@ use reckon_net::security::acceptor::Side;
 use reckon_net::security::{Security, acceptor};
 use reckon_raft::{checkpointer, feature_level, intake, member, proposer};
 use reckon_requests::{pipeline, routes};
-use reckon_setup::repair;
+use reckon_setup::{exposure, repair};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
 use tokio::time::Instant;
@@ -195,6 +195,8 @@ async fn open_node(
     let (store, disk) = open_volume(config, memory).await.context("the volume cannot be opened")?;
     let new_place = detect_copy(config, &store);
     let mut options = options(disk);
+    exposure::protect_data(&config.node.data_dir, options.security.current().is_some())
+        .context("the data folder cannot record that it is secured")?;
     options.member.log.is_copy = new_place.is_some();
     let node = Node::open(options, store, upkeep).await.context("the node cannot start")?;
     check_role(&node)?;

@@ -5,9 +5,8 @@ use std::path::PathBuf;
 
 use clap::{Args, Parser, Subcommand};
 use reckon_api::proxy::KURRENTDB_PORT;
-use reckon_net::security::find_folder;
 
-use crate::config::{Config, ConfigArgs};
+use crate::config::ConfigArgs;
 
 /// The store node of Reckon, a replicated event store.
 #[derive(Debug, Parser)]
@@ -35,6 +34,9 @@ pub enum Command {
 /// Runs a node with the given configuration.
 #[derive(Debug, Args)]
 pub struct RunArgs {
+    /// Permits addresses other than loopback without a security folder (`security.insecure`).
+    #[arg(long)]
+    pub insecure: bool,
     #[command(flatten)]
     pub config: ConfigArgs,
 }
@@ -62,17 +64,6 @@ pub struct DevArgs {
     pub config: ConfigArgs,
 }
 
-/// `dev` would open a store without security to the network.
-#[derive(Debug, thiserror::Error)]
-#[error(
-    "{field} is {address}, but connections are neither encrypted nor authenticated: use a loopback address, set \
-     security.dir, or pass --insecure"
-)]
-pub struct NotLocal {
-    field: &'static str,
-    address: SocketAddr,
-}
-
 impl Command {
     /// The options of the web console. The HTTP port of `run` never carries events.
     pub const fn console(&self) -> Option<reckon_console::Options> {
@@ -81,25 +72,20 @@ impl Command {
             Self::Dev(args) => Some(reckon_console::Options { write: args.console_write }),
         }
     }
-
-    /// Whether the configuration must pass [`check_local`].
-    pub const fn stays_local(&self) -> bool {
-        matches!(self, Self::Dev(DevArgs { insecure: false, .. }))
-    }
-}
-
-/// Checks that a node without a security folder accepts clients and peers only on loopback.
-pub fn check_local(config: &Config) -> Result<(), NotLocal> {
-    let ports = [("listen.client", config.listen.client), ("listen.peer", config.listen.peer)];
-    for (field, address) in ports {
-        if !address.ip().is_loopback() && find_folder(&config.security.dir).is_none() {
-            return Err(NotLocal { field, address });
-        }
-    }
-    Ok(())
 }
 
 const LOOPBACK: IpAddr = IpAddr::V4(Ipv4Addr::LOCALHOST);
+
+impl RunArgs {
+    pub fn into_config_args(self) -> ConfigArgs {
+        with_consent(self.config, self.insecure)
+    }
+}
+
+fn with_consent(mut args: ConfigArgs, insecure: bool) -> ConfigArgs {
+    args.set.extend(insecure.then(|| "security.insecure=true".to_owned()));
+    args
+}
 
 impl DevArgs {
     /// The configuration of a store with one node. Its peer port is always on loopback, because it has no peers.
@@ -127,7 +113,7 @@ impl DevArgs {
         ];
         // Settings of the caller come behind these and override them.
         let own = own.map(|(path, value)| format!("{path}={value}"));
-        let mut args = self.config;
+        let mut args = with_consent(self.config, self.insecure);
         args.set.splice(0..0, own);
         args
     }
@@ -139,6 +125,7 @@ mod tests {
     use std::path::Path;
 
     use super::*;
+    use crate::config::Config;
 
     fn dev(flags: &[&str]) -> Config {
         let arguments = ["reckon-node", "dev"].iter().chain(flags);
@@ -168,20 +155,30 @@ mod tests {
     }
 
     #[test]
-    fn dev_beyond_loopback_needs_consent_or_security() {
-        for (flags, permitted) in [
-            ("", true),
-            ("--host ::1", true),
-            ("--host ::", false),
-            ("--listen-client 0.0.0.0:7430", false),
-            ("--listen-peer 0.0.0.0:7431", false),
-            ("--host :: --insecure", true),
-            ("--host :: --set security.dir=folder", true),
+    fn node_beyond_loopback_needs_consent_or_security() {
+        for (line, permitted) in [
+            ("dev", true),
+            ("dev --host ::1", true),
+            ("dev --host ::", false),
+            ("dev --listen-client 0.0.0.0:7430", false),
+            ("dev --listen-peer 0.0.0.0:7431", false),
+            ("dev --host :: --insecure", true),
+            ("dev --host :: --set security.dir=folder", true),
+            ("run", false),
+            ("run --listen-client 127.0.0.1:7430", false),
+            ("run --listen-client 127.0.0.1:7430 --listen-peer 127.0.0.1:7431", true),
+            ("run --insecure", true),
+            ("run --set security.insecure=true", true),
+            ("run --set security.dir=folder", true),
         ] {
-            let flags: Vec<&str> = flags.split_whitespace().collect();
-            let cli = Cli::try_parse_from(["reckon-node", "dev"].iter().chain(&flags)).unwrap();
-            let starts = !cli.command.stays_local() || check_local(&dev(&flags)).is_ok();
-            assert_eq!(starts, permitted, "{flags:?}");
+            let cli = Cli::try_parse_from(["reckon-node"].into_iter().chain(line.split(' ')));
+            let args = match cli.unwrap().command {
+                Command::Run(args) => args.into_config_args(),
+                Command::Dev(args) => args.into_config_args(),
+                Command::Repair { .. } => unreachable!(),
+            };
+            let checked = crate::exposure::check(&Config::load(&args).unwrap());
+            assert_eq!(checked.is_ok(), permitted, "{line}");
         }
     }
 

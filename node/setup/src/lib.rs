@@ -2,6 +2,7 @@
 
 pub mod command;
 pub mod config;
+pub mod exposure;
 pub mod logging;
 pub mod monitoring;
 pub mod repair;

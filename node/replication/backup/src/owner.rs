@@ -53,6 +53,9 @@ impl Folder {
     pub async fn claim(&self, own: Option<Incarnation>) -> Result<u64, BackupError> {
         self.check_not_tidied().await?;
         self.create(&self.owner_path(), self.encode_owner(own, 0)).await?;
+        if let Some(folder) = &self.local {
+            reckon_base::private_folder::close(folder);
+        }
         Ok(self.generation_for(own).await?.unwrap_or_default())
     }
 

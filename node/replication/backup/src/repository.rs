@@ -49,7 +49,8 @@ const JSON: &str = ".json";
 pub struct Repository {
     objects: Arc<dyn ObjectStore>,
     prefix: Path,
-    is_local: bool,
+    /// `None`: it is in an object store.
+    local: Option<PathBuf>,
     remote: Option<Arc<(ObjectStoreScheme, Url)>>,
 }
 
@@ -58,6 +59,7 @@ pub struct Repository {
 pub struct Folder {
     pub(super) objects: Arc<dyn ObjectStore>,
     pub(super) path: Path,
+    pub(super) local: Option<PathBuf>,
     cluster_id: String,
     /// Whether the repository has turned out to have no conditional writes.
     pub(super) lacks_conditions: Arc<AtomicBool>,
@@ -86,41 +88,45 @@ impl Repository {
         if !url.username().is_empty() && scheme != ObjectStoreScheme::MicrosoftAzure {
             return Err(refused("it must not have a user name"));
         }
-        let is_local = scheme == ObjectStoreScheme::Local;
-        let objects: Arc<dyn ObjectStore> = match scheme {
-            ObjectStoreScheme::Local => {
-                let folder = url
-                    .to_file_path()
-                    .map_err(|()| refused("it must be the absolute path of a folder"))?;
-                check_folder(&folder, own_folder)?;
-                Arc::new(LocalFileSystem::new().with_fsync(true))
-            }
-            _ => connect(&scheme, &url, Purpose::General)?,
-        };
-        Ok(Self { objects, prefix, is_local, remote: (!is_local).then(|| Arc::new((scheme, url))) })
+        if scheme != ObjectStoreScheme::Local {
+            let objects = connect(&scheme, &url, Purpose::General)?;
+            return Ok(Self {
+                objects,
+                prefix,
+                local: None,
+                remote: Some(Arc::new((scheme, url))),
+            });
+        }
+        let folder =
+            url.to_file_path().map_err(|()| refused("it must be the absolute path of a folder"))?;
+        check_folder(&folder, own_folder)?;
+        let objects = Arc::new(LocalFileSystem::new().with_fsync(true));
+        Ok(Self { objects, prefix, local: Some(folder), remote: None })
     }
 
     /// Whether two URLs name the same repository, however they are spelled. Reads the file system.
     pub fn is_same_location(one: &str, other: &str) -> bool {
         let place = |url: &str| {
             let url = Url::parse(url).ok()?;
-            let (scheme, prefix) = ObjectStoreScheme::parse(&url).ok()?;
+            let (scheme, _prefix) = ObjectStoreScheme::parse(&url).ok()?;
             if scheme == ObjectStoreScheme::Local {
                 return Some((scheme, String::new(), real_path(&url.to_file_path().ok()?)));
             }
-            Some((scheme, url.authority().to_owned(), PathBuf::from(prefix.as_ref())))
+            // The prefix lacks a bucket that is in the path.
+            let path = Path::from_url_path(url.path()).ok()?;
+            Some((scheme, url.authority().to_owned(), PathBuf::from(path.as_ref())))
         };
         one == other || place(one).is_some_and(|one| Some(one) == place(other))
     }
 
     /// A repository in any object store.
     pub fn of(objects: Arc<dyn ObjectStore>) -> Self {
-        Self { objects, prefix: Path::from("backups"), is_local: false, remote: None }
+        Self { objects, prefix: Path::from("backups"), local: None, remote: None }
     }
 
     /// Whether it is a folder. A write creates that, also where a volume should be mounted.
     pub const fn is_local(&self) -> bool {
-        self.is_local
+        self.local.is_some()
     }
 
     /// The backups of a store. There may be none yet.
@@ -128,6 +134,7 @@ impl Repository {
         let path = self.prefix.clone().join(cluster_id);
         Folder {
             objects: Arc::clone(&self.objects),
+            local: self.local.as_ref().zip(path.filename()).map(|(root, name)| root.join(name)),
             path,
             cluster_id: cluster_id.to_owned(),
             lacks_conditions: Arc::default(),
@@ -421,5 +428,21 @@ fn real_path(path: &FilePath) -> PathBuf {
             path.strip_prefix(known).map_or_else(|_| real.clone(), |rest| real.join(rest))
         }
         None => path.to_owned(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn location_includes_its_bucket() {
+        for host in
+            ["s3://", "https://s3.eu-west-1.amazonaws.com/", "https://shop.blob.core.windows.net/"]
+        {
+            let url = |path| format!("{host}{path}");
+            assert!(Repository::is_same_location(&url("daily/orders"), &url("daily/orders/")));
+            assert!(!Repository::is_same_location(&url("daily/orders"), &url("weekly/orders")));
+        }
     }
 }

@@ -11,6 +11,7 @@ pub mod opaque;
 pub mod pace;
 #[cfg(feature = "planted-bugs")]
 pub mod planted;
+pub mod private_folder;
 pub mod rate;
 pub mod recent_misses;
 pub mod seals;

@@ -167,6 +167,8 @@ pub struct SecurityConfig {
     /// The folder with `access.yaml`, the authorities and the node's certificate. Empty:
     /// `/var/run/reckon/security` if it exists. Without a folder, the node uses plain text and accepts all calls.
     pub dir: PathBuf,
+    /// Lets a node without a security folder listen on addresses other than loopback.
+    pub insecure: bool,
     /// The time between two reads of the folder, in milliseconds. Changed files take effect without a restart.
     #[schemars(range(min = 10, max = 600_000))]
     pub reload_interval_ms: u64,
@@ -174,7 +176,7 @@ pub struct SecurityConfig {
 
 impl Default for SecurityConfig {
     fn default() -> Self {
-        Self { dir: PathBuf::new(), reload_interval_ms: 2_000 }
+        Self { dir: PathBuf::new(), insecure: false, reload_interval_ms: 2_000 }
     }
 }
 

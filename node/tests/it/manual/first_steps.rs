@@ -53,7 +53,11 @@ async fn installation_commands_form_stores() {
     wait_until_ready(&single.nodes[0]).await;
 
     let names = ["store-1", "store-2", "store-3"];
-    let mut file = page.blocks("yaml")[0].to_owned();
+    // The nodes share one host, and therefore one security folder.
+    page.change("store-1,store-2,store-3", "127.0.0.1");
+    page.run_until("reckon-node run").await;
+    let mut file =
+        page.blocks("yaml")[0].replace("/etc/reckon/security", "secrets/nodes/127.0.0.1");
     for (name, node) in names.iter().zip(&three.nodes) {
         let documented = format!("{name}:7431");
         assert_contains(&file, &[documented.as_str()]);
@@ -69,9 +73,6 @@ async fn installation_commands_form_stores() {
             node.client, node.peer, node.http
         );
         page.start_node(&command, node).await;
-    }
-    for node in &three.nodes {
-        wait_until_ready(node).await;
     }
     page.change("store-1:7430", &endpoint(&three.nodes[0]));
     assert_contains(&page.run_rest().await, &names);

@@ -4,6 +4,7 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
+use reckon_api::Reason;
 use reckon_node::engine::FeatureLevel;
 use reckon_testkit::{DEADLINE, NodeProcess, Store, command_line, eventually};
 use tempfile::TempDir;
@@ -111,7 +112,11 @@ impl Page {
     pub async fn start_node(&mut self, line: &str, node: &NodeProcess) {
         node.use_memory(10);
         self.spawn(&format!("{line} --set 'node.cgroup_dir={}'", node.cgroup_dir().display()));
-        eventually(&format!("`{line}` answers"), || async { node.status().await.ok() }).await;
+        eventually(&format!("`{line}` answers"), || async {
+            let refusal = node.status().await.err();
+            refusal.is_none_or(|it| Reason::of(&it) == Some(Reason::TlsRequired)).then_some(())
+        })
+        .await;
     }
 
     /// Runs commands until the first error, which fails the test.

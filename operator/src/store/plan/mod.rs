@@ -58,9 +58,10 @@ pub use roles::Role;
 pub use standby::status as standby_status;
 pub use verdict::{Finding, Outcome, Verdict, reason};
 pub use version::{
-    FEATURE_LEVEL_OF_DATA, FEATURE_LEVEL_OF_INCREMENTS, FEATURE_LEVEL_OF_KURRENTDB,
-    FEATURE_LEVEL_OF_LINK_UPDATES, FEATURE_LEVEL_OF_RESTORE_VARIABLES, follows_operator,
-    has_nodes_below, image_has_level, image_lacks_level, is_same_image, oldest_version,
+    FEATURE_LEVEL_OF_CLOSED_NODES, FEATURE_LEVEL_OF_DATA, FEATURE_LEVEL_OF_INCREMENTS,
+    FEATURE_LEVEL_OF_KURRENTDB, FEATURE_LEVEL_OF_LINK_UPDATES, FEATURE_LEVEL_OF_RESTORE_VARIABLES,
+    follows_operator, has_nodes_below, image_has_level, image_lacks_level, is_same_image,
+    oldest_version,
 };
 pub use volumes::recent_growths;
 

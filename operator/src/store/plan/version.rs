@@ -28,6 +28,9 @@ pub const FEATURE_LEVEL_OF_RESTORE_VARIABLES: u32 = 9;
 /// The feature level of updates of links, and of `skipFailed`.
 pub const FEATURE_LEVEL_OF_LINK_UPDATES: u32 = 10;
 
+/// The level of the first nodes that need `security.insecure` to start without security files.
+pub const FEATURE_LEVEL_OF_CLOSED_NODES: u32 = 10;
+
 /// What nodes support from a version on, until the next entry.
 #[derive(Debug)]
 struct Release {

@@ -23,6 +23,7 @@ use super::{
     PORT_HTTP, PORT_PEER, claims, credentials, had_store, labels, metadata, pod, revision,
     scheduling, selector,
 };
+use crate::store::plan::{FEATURE_LEVEL_OF_CLOSED_NODES, image_lacks_level};
 
 /// How long a node may take to transfer leadership, finish its requests and close its files, in seconds.
 const TERMINATION_GRACE_S: i64 = 30;
@@ -249,7 +250,7 @@ fn container(inputs: Inputs<'_>) -> Container {
         image_pull_policy: Some("IfNotPresent".to_owned()),
         command: Some(vec!["/reckon-node".to_owned()]),
         args: Some(arguments(CONFIGURATION_FOLDER)),
-        env: Some(environment(store, image(inputs))),
+        env: Some(environment(inputs)),
         env_from: Some(credentials::sources(store, image(inputs))).filter(|list| !list.is_empty()),
         ports: Some(
             [("client", PORT_CLIENT), ("peer", PORT_PEER), ("http", PORT_HTTP)]
@@ -277,7 +278,9 @@ pub(super) fn arguments(folder: &str) -> Vec<String> {
     vec!["run".to_owned(), "--config".to_owned(), format!("{folder}/{NODE_YAML}")]
 }
 
-fn environment(store: &EventStore, image: &str) -> Vec<EnvVar> {
+fn environment(inputs: Inputs<'_>) -> Vec<EnvVar> {
+    let store = inputs.store;
+    let image = image(inputs);
     let name = store.name_any();
     let domain = pods::domain(&name, &store.namespace().unwrap_or_default());
     let value = |name: &str, value: String| EnvVar {
@@ -305,6 +308,9 @@ fn environment(store: &EventStore, image: &str) -> Vec<EnvVar> {
         value("RECKON_ADVERTISE_PEER", format!("$(POD_NAME).{domain}:{PORT_PEER}")),
         value("RECKON_ADVERTISE_CLIENT", format!("$(POD_NAME).{domain}:{PORT_CLIENT}")),
     ];
+    if inputs.lacks_security_files && !image_lacks_level(image, FEATURE_LEVEL_OF_CLOSED_NODES) {
+        variables.push(value("RECKON_SECURITY_INSECURE", "true".to_owned()));
+    }
     variables.extend(credentials::restore_variable(store, image));
     variables.extend(store.spec.trusted_certificates.as_ref().map(|_| pod::trusted_variable()));
     variables

@@ -1,0 +1,50 @@
+//! No store is open by accident, to callers or to the other users of its machine.
+
+use std::fs::{self, Permissions};
+use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
+
+use reckon_testkit::{one_node, reckon};
+use tokio::process::Command;
+
+use super::store::SecureStore;
+
+fn mode(path: &Path) -> u32 {
+    fs::metadata(path).unwrap().permissions().mode() & 0o777
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn secured_data_needs_security_to_start() {
+    let mut store = SecureStore::start(1, "grants: []").await;
+    let node = &mut store.processes.nodes[0];
+    assert!(node.terminate());
+    let mut open = Command::new(env!("CARGO_BIN_EXE_reckon-node"));
+    // This port is in use, so the node ends in any case.
+    let used = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    open.args(["dev", "--insecure", "--listen-http", &used.local_addr().unwrap().to_string()]);
+    open.arg("--data").arg(&node.data);
+    let refusal = String::from_utf8(open.output().await.unwrap().stderr).unwrap();
+    assert!(refusal.contains("this store was secured"), "{refusal}");
+
+    fs::remove_file(refusal.trim_end().rsplit(' ').next().unwrap()).unwrap();
+    let later_error = String::from_utf8(open.output().await.unwrap().stderr).unwrap();
+    assert!(later_error.contains("listen.http"), "{later_error}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn existing_folders_are_closed() {
+    let (mut store, client) = one_node(&[]).await;
+    let node = &mut store.nodes[0];
+    let location = tempfile::TempDir::new().unwrap();
+    let backups = location.path().join(node.status().await.unwrap().cluster_id);
+    fs::create_dir(&backups).unwrap();
+    assert!(node.terminate());
+    for folder in [&node.data, &backups] {
+        fs::set_permissions(folder, Permissions::from_mode(0o755)).unwrap();
+    }
+    node.start();
+    crate::client_calls::append(&client, &["a"]).await;
+    reckon(node, &["backup", "create", "--to", &format!("file://{}", location.path().display())]);
+    assert_eq!([mode(&node.data), mode(&backups)], [0o700, 0o700]);
+    assert_eq!(mode(&backups.join("owner.json")) & 0o007, 0);
+}
