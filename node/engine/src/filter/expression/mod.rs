@@ -30,7 +30,8 @@ mod weave;
 use std::sync::Arc;
 use std::thread;
 
-use cel::common::ast::IdedExpr;
+use cel::common::ast::operators::{LOGICAL_AND, LOGICAL_NOT, LOGICAL_OR};
+use cel::common::ast::{Expr, IdedExpr};
 use cel::{Context, Value};
 
 use comparisons::Comparisons;
@@ -161,10 +162,9 @@ impl Expression {
         if let Some(holds) = self.comparisons.as_ref().and_then(|it| it.decide(values)) {
             return Ok(holds);
         }
-        let failure = match self.evaluate(values)? {
+        let failure = match self.evaluate(&self.root, values)? {
             Ok(Value::Bool(holds)) => return Ok(holds),
-            Err(error) if program::lacks_value(&error) => Failure::MissingField,
-            _ => Failure::Other,
+            failed => self.classify(&self.root, &failed, values)?,
         };
         values.failure.get_or_init(|| failure);
         Ok(false)
@@ -178,7 +178,7 @@ impl Expression {
 
     /// The result of the expression for the event, as text; `None` if it has another type or cannot be evaluated.
     pub fn text(&self, values: &EventValues<'_>) -> Result<Option<String>, OverBudget> {
-        Ok(match self.evaluate(values)?.ok() {
+        Ok(match self.evaluate(&self.root, values)?.ok() {
             Some(Value::String(text)) => Some(Arc::unwrap_or_clone(text)),
             Some(Value::Int(number)) => Some(number.to_string()),
             Some(Value::UInt(number)) => Some(number.to_string()),
@@ -187,13 +187,40 @@ impl Expression {
         })
     }
 
-    fn evaluate(&self, values: &EventValues<'_>) -> Result<cel::ResolveResult, OverBudget> {
+    /// Finds the cause of a failed condition. If both operands of `||` or `&&` fail, the library returns only the right
+    /// error.
+    fn classify(
+        &self,
+        condition: &IdedExpr,
+        failed: &cel::ResolveResult,
+        values: &EventValues<'_>,
+    ) -> Result<Failure, OverBudget> {
+        if !failed.as_ref().is_err_and(program::lacks_value) {
+            return Ok(Failure::Other);
+        }
+        let Expr::Call(call) = &condition.expr else { return Ok(Failure::MissingField) };
+        if [LOGICAL_OR, LOGICAL_AND, LOGICAL_NOT].contains(&call.func_name.as_str()) {
+            for operand in &call.args {
+                let result = self.evaluate(operand, values)?;
+                if result.is_err() && self.classify(operand, &result, values)? == Failure::Other {
+                    return Ok(Failure::Other);
+                }
+            }
+        }
+        Ok(Failure::MissingField)
+    }
+
+    fn evaluate(
+        &self,
+        node: &IdedExpr,
+        values: &EventValues<'_>,
+    ) -> Result<cel::ResolveResult, OverBudget> {
         let steps_max = values.steps_max();
         let meter = Meter::new(steps_max.saturating_sub(self.nodes));
         let bindings = Bindings { values, meter, regexes: &self.regexes };
         let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
         context.set_variable_resolver(&bindings);
-        let value = Value::resolve(&self.root, &context);
+        let value = Value::resolve(node, &context);
         if bindings.meter.exhausted() { Err(OverBudget { steps_max }) } else { Ok(value) }
     }
 }

@@ -421,7 +421,12 @@ fn absent_and_null_values_count_as_missing() {
         (r#"{"total": "2"}"#, 0),
         (r#"{"total": [2]}"#, 0),
     ];
-    for expression in ["event.data.total > 1", "event.data.total * 2 > 1"] {
+    for expression in [
+        "event.data.total > 1",
+        "event.data.total * 2 > 1",
+        "event.data.total > 1 || event.data.other == 1",
+        "(event.data.total > 1 || event.data.other == 1) && event.version == 0",
+    ] {
         for (data, missing_fields) in cases {
             let filter = filter(expression).unwrap();
             let event = RecordedEvent::from_record(Given::data(data).record().clone(), 0, 0, 0);
