@@ -120,8 +120,9 @@ async fn consumer_parks_the_event_until_its_replay() {
     let definition =
         v1::SubscriptionDefinition { hold_key: false.into(), ..client_calls::all_events("pull") };
     client_calls::create(&client, definition).await.unwrap();
-    let printed = run(follower, "consume pull --upcast --until-caught-up --concurrency 1");
-    assert_eq!(printed.lines().count(), 3, "{printed}");
+    let consume = "consume pull --upcast --until-caught-up --concurrency 1";
+    check_commands(follower, &[(consume, "error: has 1 parked event")]);
+    assert_eq!(run(follower, "subscription peek pull"), "");
 
     run(follower, CORRECTION);
     for (name, mut consumer, parked) in consumers {

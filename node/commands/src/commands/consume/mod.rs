@@ -8,7 +8,7 @@ use std::ffi::OsString;
 use std::time::Duration;
 
 use reckon_api::client::{ConsumerOptions, Progress, Settlement};
-use reckon_api::{Client, v1};
+use reckon_api::{Client, Reason, v1};
 use tokio::sync::oneshot;
 
 use self::exec::Exec;
@@ -55,7 +55,7 @@ pub struct Consume {
     /// End after this many deliveries. An event that is retried counts again.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     limit: Option<u64>,
-    /// End when all existing events are handled, without waiting for retries. Fails if the command has left one unhandled.
+    /// End when all existing events are handled, without waiting for retries. Fails if one has failed or is parked.
     #[arg(long)]
     until_caught_up: bool,
     #[command(flatten)]
@@ -69,17 +69,22 @@ pub struct Consume {
 }
 
 impl Consume {
+    /// `None`: it runs until a signal ends it.
+    const fn describe_goal(&self) -> Option<&'static str> {
+        match (self.until_caught_up, self.limit) {
+            (true, _) => Some("the end of the subscription"),
+            (false, Some(_)) => Some("its limit"),
+            (false, None) => None,
+        }
+    }
+
     pub async fn run(self, client: &Client, output: &mut Output) -> Result<(), Failure> {
         let termination_signal = termination_signal()?;
         // An unavailable store ends the command if the consumer has never been open.
         let (give_up, never_opened) = oneshot::channel();
         let mut give_up = Some(give_up);
 
-        let goal = match (self.until_caught_up, self.limit) {
-            (true, _) => Some("the end of the subscription"),
-            (false, Some(_)) => Some("its limit"),
-            (false, None) => None,
-        };
+        let goal = self.describe_goal();
         let options = ConsumerOptions {
             name: consumer_name(),
             concurrency: self.concurrency as usize,
@@ -114,6 +119,7 @@ impl Consume {
                 }
                 _ => {}
             });
+        let expects_parking = !self.park_on.is_empty();
         let exec = Exec::new(self.exec, self.park_on, &self.subscription);
         // A failure of this process ends the consumer. Neither the event nor the store causes it.
         let first_failure = RefCell::new(None::<Failure>);
@@ -164,11 +170,36 @@ impl Consume {
                 shutdown,
             )
             .await;
-        match first_failure.take() {
-            Some(failure) => Err(failure),
-            None => ended.map_err(Failure::from).and_then(|()| check_handled(&failed.borrow())),
+        if let Some(failure) = first_failure.take() {
+            return Err(failure);
         }
+        ended?;
+        check_handled(&failed.borrow())?;
+        if self.until_caught_up && !expects_parking {
+            check_parked(client, &self.subscription).await?;
+        }
+        Ok(())
     }
+}
+
+/// The store parks events also without a failure of this run: for a failed upcast, or behind a parked event.
+async fn check_parked(client: &Client, name: &str) -> Result<(), Failure> {
+    let request = v1::GetSubscriptionRequest { subscription: Some(name.into()) };
+    let parked = match client.get_subscription(request).await {
+        // The right to consume is enough for this command.
+        Err(error) if error.reason() == Some(Reason::InsufficientPermissions) => 0,
+        found => found?.parked,
+    };
+    if parked == 0 {
+        return Ok(());
+    }
+    Err(Failure::Finding {
+        message: format!(
+            "the subscription has {} that no consumer has handled",
+            count(parked, "parked event")
+        ),
+        hint: "`reckon subscription parked` shows why; replay or discard them",
+    })
 }
 
 fn check_handled(failed: &BTreeSet<u64>) -> Result<(), Failure> {
