@@ -86,7 +86,7 @@ impl Erase {
         }
         if answer.restored {
             output
-                .line("this store was restored from another one, whose backups keep their keys until they are deleted")?;
+                .line("this store was restored from another one, whose backups may keep their keys until they are deleted")?;
         }
         Ok(())
     }

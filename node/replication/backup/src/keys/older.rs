@@ -52,11 +52,9 @@ impl Folder {
             let folder = self.repository().folder(&predecessor.cluster_id);
             let lineages = folder.list_lineages().await?;
             // After a take-over, that store is open again, and keeps its own keys.
-            let is_replaced = folder.replacement().await?.is_some_and(|it| {
-                it.promotion.cluster_id == self.cluster_id()
-                    || succession.has_replaced(&it.promotion.cluster_id)
-            });
-            if is_replaced {
+            let is_reopened = folder.replacement().await?.is_none()
+                && !folder.successors_since(0).await?.is_empty();
+            if !is_reopened {
                 needed.extend(folder.update_tables(lineages, source).await?);
             }
         }
