@@ -3430,6 +3430,9 @@ pub struct GetStreamResponse {
     /// Only for a stream with archives: the events below this version were deleted with the stream. 0: none.
     #[prost(uint64, tag = "3")]
     pub deleted_below: u64,
+    /// The number of the store's history: see `AppendRequest.history`. 0 below feature level 10.
+    #[prost(uint64, tag = "4")]
+    pub history: u64,
 }
 /// Archived versions without a gap.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -16489,6 +16492,10 @@ pub struct ImportRequest {
     /// An earlier answer to this source has counted events as already stored.
     #[prost(bool, tag = "9")]
     pub follows_stored_events: bool,
+    /// Which events may count as already stored. Limit that if the ids derive from the contents alone, because another
+    /// source may then have had the same id for another event.
+    #[prost(enumeration = "Repetition", tag = "10")]
+    pub repetition: i32,
 }
 /// The versions of a stream that precede an imported event, although the source has not had them before it.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -16518,6 +16525,38 @@ pub struct ImportResponse {
         ::prost::alloc::string::String,
         OvertakenVersions,
     >,
+}
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, ::prost::Enumeration)]
+#[repr(i32)]
+pub enum Repetition {
+    /// any events
+    Unspecified = 0,
+    /// only the first ones of the request, and in a stream only up to its last event
+    Beginning = 1,
+    /// all events of the request, as after a lost answer, or none
+    Whole = 2,
+}
+impl Repetition {
+    /// String value of the enum field names used in the ProtoBuf definition.
+    ///
+    /// The values are not transformed in any way and thus are considered stable
+    /// (if the ProtoBuf definition does not change) and safe for programmatic use.
+    pub fn as_str_name(&self) -> &'static str {
+        match self {
+            Self::Unspecified => "REPETITION_UNSPECIFIED",
+            Self::Beginning => "REPETITION_BEGINNING",
+            Self::Whole => "REPETITION_WHOLE",
+        }
+    }
+    /// Creates an enum from field names used in the ProtoBuf definition.
+    pub fn from_str_name(value: &str) -> ::core::option::Option<Self> {
+        match value {
+            "REPETITION_UNSPECIFIED" => Some(Self::Unspecified),
+            "REPETITION_BEGINNING" => Some(Self::Beginning),
+            "REPETITION_WHOLE" => Some(Self::Whole),
+            _ => None,
+        }
+    }
 }
 /// Generated client implementations.
 pub mod transfer_client {

@@ -60,8 +60,13 @@ impl SnapshotRecord {
         self.revisions.clone().unwrap_or_else(|| of_all_types(Some(String::new())))
     }
 
-    /// Compares the record of a snapshot from this time with the revisions of a read. `None`: the read does not upcast.
-    pub fn compare(&self, read: Option<&ReadRevisions>, saved_at_us: u64) -> Result<(), Mismatch> {
+    /// Compares the record with the revisions of a read. `None`: the read does not upcast. With `saved_at_us`, unknown
+    /// revisions do not match an upcast that is newer.
+    pub fn compare(
+        &self,
+        read: Option<&ReadRevisions>,
+        saved_at_us: Option<u64>,
+    ) -> Result<(), Mismatch> {
         let mut doubt = None;
         if self.revisions.is_none() && self.upcast == Some(true) && read.is_none() {
             doubt = Some("it was folded from upcast events");
@@ -76,7 +81,10 @@ impl SnapshotRecord {
                     let cause = format!("it was folded with other upcasts of {event_type}");
                     return Err(Mismatch::Certain(cause));
                 }
-                _ if reported.is_some_and(|it| it.registered_at_us > saved_at_us) => {
+                _ if reported
+                    .zip(saved_at_us)
+                    .is_some_and(|(it, saved)| it.registered_at_us > saved) =>
+                {
                     let cause = "it does not record its upcasts, and is older than the newest one";
                     return Err(Mismatch::Certain(cause.to_owned()));
                 }

@@ -15,6 +15,8 @@ pub struct Row {
     pub place: Place,
     /// The source has removed the earlier events of the stream, so a gap before this event is expected.
     pub follows_removal: bool,
+    /// The source has no id, version or time for it, so an equal row of another source gets the same id.
+    pub is_anonymous: bool,
     /// What the source has changed or noticed in this event.
     pub findings: Vec<Finding>,
 }
@@ -46,7 +48,14 @@ impl Row {
     pub const NO_VERSION: u64 = v1::ImportRequest::NEXT_VERSION;
 
     pub const fn new(event: v1::Event, time: RowTime, place: Place) -> Self {
-        Self { event, time, place, follows_removal: false, findings: Vec::new() }
+        Self {
+            event,
+            time,
+            place,
+            follows_removal: false,
+            is_anonymous: false,
+            findings: Vec::new(),
+        }
     }
 
     pub fn version(&self) -> Option<u64> {

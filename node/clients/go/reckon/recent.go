@@ -66,6 +66,16 @@ func (f *recentFolds) addDecision(key foldKey, folded revisions, isWhole bool) {
 	}
 }
 
+// forgetRevisions notes that the application has loaded a snapshot, and may save it again in another form.
+func (f *recentFolds) forgetRevisions(stream string, version uint64) {
+	for _, isAppended := range []bool{false, true} {
+		key := foldKey{stream, version, isAppended}
+		if known := f.folds.get(key); len(known) > 0 {
+			f.add(key, known.unknown())
+		}
+	}
+}
+
 func (f *recentFolds) isIncomplete(stream string, version uint64) bool {
 	return f.incomplete.get(foldKey{stream: stream, version: version})
 }

@@ -11,6 +11,15 @@ const allTypes = "$all"
 
 func unrecorded() revisions { return revisions{allTypes: new("")} }
 
+// unknown returns the same types without their revisions.
+func (r revisions) unknown() revisions {
+	unknown := revisions{}
+	for eventType := range r {
+		unknown[eventType] = nil
+	}
+	return unknown
+}
+
 // mismatchError says why a snapshot has another state than its events would give.
 type mismatchError string
 

@@ -71,6 +71,14 @@ func (c *Client) SaveSnapshot(
 
 // LoadSnapshot returns the snapshot with the highest version, or [ErrSnapshotNotFound].
 func (c *Client) LoadSnapshot(ctx context.Context, stream string, options *LoadSnapshotOptions) (Snapshot, error) {
+	snapshot, err := c.findSnapshot(ctx, stream, options)
+	if err == nil {
+		c.recent.forgetRevisions(stream, snapshot.GetVersion())
+	}
+	return snapshot, err
+}
+
+func (c *Client) findSnapshot(ctx context.Context, stream string, options *LoadSnapshotOptions) (Snapshot, error) {
 	request := &reckonv1.LoadSnapshotRequest{StreamId: stream, SchemaVersion: optional(orDefault(options).SchemaVersion)}
 	response, err := Call(ctx, c, c.snapshots.Load, request)
 	return Snapshot{response.GetSnapshot()}, err

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
+	"math"
 	"reflect"
 	"slices"
 
@@ -70,7 +71,7 @@ func (f *streamFold[State]) findSnapshot(ctx context.Context) (Snapshot, error) 
 	}
 	schemaVersion := max(f.SnapshotSchemaVersion, 1)
 	f.client.recent.states.set(stateKey{f.stream, schemaVersion}, reflect.TypeFor[State](), foldsRemembered)
-	snapshot, err := f.client.LoadSnapshot(ctx, f.stream, &LoadSnapshotOptions{SchemaVersion: schemaVersion})
+	snapshot, err := f.client.findSnapshot(ctx, f.stream, &LoadSnapshotOptions{SchemaVersion: schemaVersion})
 	if errors.Is(err, ErrSnapshotNotFound) || isAbsent(err) {
 		return Snapshot{}, nil
 	}
@@ -91,17 +92,16 @@ func (f *streamFold[State]) foldWith(ctx context.Context, snapshot Snapshot) err
 	if err = f.foldFrom(ctx, f.Decider, foldStart{}); !errors.As(err, new(*IncompleteError)) {
 		return err
 	}
-	unknown := revisions{}
-	for eventType := range record.Revisions {
-		unknown[eventType] = nil
-	}
-	f.client.recent.add(foldKey{stream: f.stream, version: snapshot.Version}, unknown)
+	f.client.recent.add(foldKey{stream: f.stream, version: snapshot.Version}, record.Revisions.unknown())
 	const advice = "Load it, convert its state, and save it again"
 	return fmt.Errorf("%w. The snapshot at version %d is ignored: %s. %s", err, snapshot.Version, mismatch, advice)
 }
 
 func (f *streamFold[State]) foldIfMatching(ctx context.Context, snapshot Snapshot, record snapshotRecord) error {
 	start := foldStart{included: snapshot.Version + 1, revisions: record.Revisions, savedAtUs: snapshot.SavedAtUs}
+	if f.AcceptUnconverted {
+		start.savedAtUs = math.MaxUint64
+	}
 	if record.isForeign() {
 		start.revisions = unrecorded()
 	}

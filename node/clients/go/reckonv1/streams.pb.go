@@ -2293,7 +2293,9 @@ type GetStreamResponse struct {
 	// The versions that `Archives.Read` returns, in ascending order. At most the newest 100 ranges.
 	Archived []*ArchivedRange `protobuf:"bytes,2,rep,name=archived,proto3" json:"archived,omitempty"`
 	// Only for a stream with archives: the events below this version were deleted with the stream. 0: none.
-	DeletedBelow  uint64 `protobuf:"varint,3,opt,name=deleted_below,json=deletedBelow,proto3" json:"deleted_below,omitempty"`
+	DeletedBelow uint64 `protobuf:"varint,3,opt,name=deleted_below,json=deletedBelow,proto3" json:"deleted_below,omitempty"`
+	// The number of the store's history: see `AppendRequest.history`. 0 below feature level 10.
+	History       uint64 `protobuf:"varint,4,opt,name=history,proto3" json:"history,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -2345,6 +2347,13 @@ func (x *GetStreamResponse) GetArchived() []*ArchivedRange {
 func (x *GetStreamResponse) GetDeletedBelow() uint64 {
 	if x != nil {
 		return x.DeletedBelow
+	}
+	return 0
+}
+
+func (x *GetStreamResponse) GetHistory() uint64 {
+	if x != nil {
+		return x.History
 	}
 	return 0
 }
@@ -4037,11 +4046,12 @@ const file_reckon_v1_streams_proto_rawDesc = "" +
 	"\tvariables\x18\x03 \x03(\tR\tvariables\"i\n" +
 	"\x10GetStreamRequest\x12\x1b\n" +
 	"\tstream_id\x18\x01 \x01(\tR\bstreamId\x128\n" +
-	"\vconsistency\x18\x02 \x01(\v2\x16.reckon.v1.ConsistencyR\vconsistency\"\x9d\x01\n" +
+	"\vconsistency\x18\x02 \x01(\v2\x16.reckon.v1.ConsistencyR\vconsistency\"\xb7\x01\n" +
 	"\x11GetStreamResponse\x12-\n" +
 	"\x06stream\x18\x01 \x01(\v2\x15.reckon.v1.StreamInfoR\x06stream\x124\n" +
 	"\barchived\x18\x02 \x03(\v2\x18.reckon.v1.ArchivedRangeR\barchived\x12#\n" +
-	"\rdeleted_below\x18\x03 \x01(\x04R\fdeletedBelow\"W\n" +
+	"\rdeleted_below\x18\x03 \x01(\x04R\fdeletedBelow\x12\x18\n" +
+	"\ahistory\x18\x04 \x01(\x04R\ahistory\"W\n" +
 	"\rArchivedRange\x12#\n" +
 	"\rfirst_version\x18\x01 \x01(\x04R\ffirstVersion\x12!\n" +
 	"\flast_version\x18\x02 \x01(\x04R\vlastVersion\"\xa5\x02\n" +

@@ -20,6 +20,55 @@ const (
 	_ = protoimpl.EnforceVersion(protoimpl.MaxVersion - 20)
 )
 
+type Repetition int32
+
+const (
+	Repetition_REPETITION_UNSPECIFIED Repetition = 0 // any events
+	Repetition_REPETITION_BEGINNING   Repetition = 1 // only the first ones of the request, and in a stream only up to its last event
+	Repetition_REPETITION_WHOLE       Repetition = 2 // all events of the request, as after a lost answer, or none
+)
+
+// Enum value maps for Repetition.
+var (
+	Repetition_name = map[int32]string{
+		0: "REPETITION_UNSPECIFIED",
+		1: "REPETITION_BEGINNING",
+		2: "REPETITION_WHOLE",
+	}
+	Repetition_value = map[string]int32{
+		"REPETITION_UNSPECIFIED": 0,
+		"REPETITION_BEGINNING":   1,
+		"REPETITION_WHOLE":       2,
+	}
+)
+
+func (x Repetition) Enum() *Repetition {
+	p := new(Repetition)
+	*p = x
+	return p
+}
+
+func (x Repetition) String() string {
+	return protoimpl.X.EnumStringOf(x.Descriptor(), protoreflect.EnumNumber(x))
+}
+
+func (Repetition) Descriptor() protoreflect.EnumDescriptor {
+	return file_reckon_v1_transfer_proto_enumTypes[0].Descriptor()
+}
+
+func (Repetition) Type() protoreflect.EnumType {
+	return &file_reckon_v1_transfer_proto_enumTypes[0]
+}
+
+func (x Repetition) Number() protoreflect.EnumNumber {
+	return protoreflect.EnumNumber(x)
+}
+
+// Deprecated: Use Repetition.Descriptor instead.
+func (Repetition) EnumDescriptor() ([]byte, []int) {
+	return file_reckon_v1_transfer_proto_rawDescGZIP(), []int{0}
+}
+
 type ImportRequest struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// 1 to 1,000 events of any streams, together at most 8 MiB. Each needs `event_id`, `stream_id` and `event_type`.
@@ -46,8 +95,11 @@ type ImportRequest struct {
 	OvertakenVersions map[string]*OvertakenVersions `protobuf:"bytes,8,rep,name=overtaken_versions,json=overtakenVersions,proto3" json:"overtaken_versions,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	// An earlier answer to this source has counted events as already stored.
 	FollowsStoredEvents bool `protobuf:"varint,9,opt,name=follows_stored_events,json=followsStoredEvents,proto3" json:"follows_stored_events,omitempty"`
-	unknownFields       protoimpl.UnknownFields
-	sizeCache           protoimpl.SizeCache
+	// Which events may count as already stored. Limit that if the ids derive from the contents alone, because another
+	// source may then have had the same id for another event.
+	Repetition    Repetition `protobuf:"varint,10,opt,name=repetition,proto3,enum=reckon.v1.Repetition" json:"repetition,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
 }
 
 func (x *ImportRequest) Reset() {
@@ -141,6 +193,13 @@ func (x *ImportRequest) GetFollowsStoredEvents() bool {
 		return x.FollowsStoredEvents
 	}
 	return false
+}
+
+func (x *ImportRequest) GetRepetition() Repetition {
+	if x != nil {
+		return x.Repetition
+	}
+	return Repetition_REPETITION_UNSPECIFIED
 }
 
 // The versions of a stream that precede an imported event, although the source has not had them before it.
@@ -281,7 +340,7 @@ var File_reckon_v1_transfer_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_transfer_proto_rawDesc = "" +
 	"\n" +
-	"\x18reckon/v1/transfer.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\x96\x05\n" +
+	"\x18reckon/v1/transfer.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\xcd\x05\n" +
 	"\rImportRequest\x12(\n" +
 	"\x06events\x18\x01 \x03(\v2\x10.reckon.v1.EventR\x06events\x12\x1a\n" +
 	"\bpreserve\x18\x02 \x01(\bR\bpreserve\x12\x1f\n" +
@@ -292,7 +351,11 @@ const file_reckon_v1_transfer_proto_rawDesc = "" +
 	"\x11accept_incomplete\x18\x06 \x01(\bR\x10acceptIncomplete\x12-\n" +
 	"\x13accept_out_of_order\x18\a \x01(\bR\x10acceptOutOfOrder\x12^\n" +
 	"\x12overtaken_versions\x18\b \x03(\v2/.reckon.v1.ImportRequest.OvertakenVersionsEntryR\x11overtakenVersions\x122\n" +
-	"\x15follows_stored_events\x18\t \x01(\bR\x13followsStoredEvents\x1aD\n" +
+	"\x15follows_stored_events\x18\t \x01(\bR\x13followsStoredEvents\x125\n" +
+	"\n" +
+	"repetition\x18\n" +
+	" \x01(\x0e2\x15.reckon.v1.RepetitionR\n" +
+	"repetition\x1aD\n" +
 	"\x16PrecedingEventIdsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
 	"\x05value\x18\x02 \x01(\tR\x05value:\x028\x01\x1ab\n" +
@@ -310,7 +373,12 @@ const file_reckon_v1_transfer_proto_rawDesc = "" +
 	"\x12overtaken_versions\x18\x05 \x03(\v20.reckon.v1.ImportResponse.OvertakenVersionsEntryR\x11overtakenVersions\x1ab\n" +
 	"\x16OvertakenVersionsEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x122\n" +
-	"\x05value\x18\x02 \x01(\v2\x1c.reckon.v1.OvertakenVersionsR\x05value:\x028\x012`\n" +
+	"\x05value\x18\x02 \x01(\v2\x1c.reckon.v1.OvertakenVersionsR\x05value:\x028\x01*X\n" +
+	"\n" +
+	"Repetition\x12\x1a\n" +
+	"\x16REPETITION_UNSPECIFIED\x10\x00\x12\x18\n" +
+	"\x14REPETITION_BEGINNING\x10\x01\x12\x14\n" +
+	"\x10REPETITION_WHOLE\x10\x022`\n" +
 	"\bTransfer\x12T\n" +
 	"\x06Import\x12\x18.reckon.v1.ImportRequest\x1a\x19.reckon.v1.ImportResponse\"\x15\xb2\x85\x1c\rstream/append\xb8\x85\x1c\x01B?\n" +
 	"\rdev.reckon.v1B\rTransferProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3"
@@ -327,30 +395,33 @@ func file_reckon_v1_transfer_proto_rawDescGZIP() []byte {
 	return file_reckon_v1_transfer_proto_rawDescData
 }
 
+var file_reckon_v1_transfer_proto_enumTypes = make([]protoimpl.EnumInfo, 1)
 var file_reckon_v1_transfer_proto_msgTypes = make([]protoimpl.MessageInfo, 6)
 var file_reckon_v1_transfer_proto_goTypes = []any{
-	(*ImportRequest)(nil),     // 0: reckon.v1.ImportRequest
-	(*OvertakenVersions)(nil), // 1: reckon.v1.OvertakenVersions
-	(*ImportResponse)(nil),    // 2: reckon.v1.ImportResponse
-	nil,                       // 3: reckon.v1.ImportRequest.PrecedingEventIdsEntry
-	nil,                       // 4: reckon.v1.ImportRequest.OvertakenVersionsEntry
-	nil,                       // 5: reckon.v1.ImportResponse.OvertakenVersionsEntry
-	(*Event)(nil),             // 6: reckon.v1.Event
+	(Repetition)(0),           // 0: reckon.v1.Repetition
+	(*ImportRequest)(nil),     // 1: reckon.v1.ImportRequest
+	(*OvertakenVersions)(nil), // 2: reckon.v1.OvertakenVersions
+	(*ImportResponse)(nil),    // 3: reckon.v1.ImportResponse
+	nil,                       // 4: reckon.v1.ImportRequest.PrecedingEventIdsEntry
+	nil,                       // 5: reckon.v1.ImportRequest.OvertakenVersionsEntry
+	nil,                       // 6: reckon.v1.ImportResponse.OvertakenVersionsEntry
+	(*Event)(nil),             // 7: reckon.v1.Event
 }
 var file_reckon_v1_transfer_proto_depIdxs = []int32{
-	6, // 0: reckon.v1.ImportRequest.events:type_name -> reckon.v1.Event
-	3, // 1: reckon.v1.ImportRequest.preceding_event_ids:type_name -> reckon.v1.ImportRequest.PrecedingEventIdsEntry
-	4, // 2: reckon.v1.ImportRequest.overtaken_versions:type_name -> reckon.v1.ImportRequest.OvertakenVersionsEntry
-	5, // 3: reckon.v1.ImportResponse.overtaken_versions:type_name -> reckon.v1.ImportResponse.OvertakenVersionsEntry
-	1, // 4: reckon.v1.ImportRequest.OvertakenVersionsEntry.value:type_name -> reckon.v1.OvertakenVersions
-	1, // 5: reckon.v1.ImportResponse.OvertakenVersionsEntry.value:type_name -> reckon.v1.OvertakenVersions
-	0, // 6: reckon.v1.Transfer.Import:input_type -> reckon.v1.ImportRequest
-	2, // 7: reckon.v1.Transfer.Import:output_type -> reckon.v1.ImportResponse
-	7, // [7:8] is the sub-list for method output_type
-	6, // [6:7] is the sub-list for method input_type
-	6, // [6:6] is the sub-list for extension type_name
-	6, // [6:6] is the sub-list for extension extendee
-	0, // [0:6] is the sub-list for field type_name
+	7, // 0: reckon.v1.ImportRequest.events:type_name -> reckon.v1.Event
+	4, // 1: reckon.v1.ImportRequest.preceding_event_ids:type_name -> reckon.v1.ImportRequest.PrecedingEventIdsEntry
+	5, // 2: reckon.v1.ImportRequest.overtaken_versions:type_name -> reckon.v1.ImportRequest.OvertakenVersionsEntry
+	0, // 3: reckon.v1.ImportRequest.repetition:type_name -> reckon.v1.Repetition
+	6, // 4: reckon.v1.ImportResponse.overtaken_versions:type_name -> reckon.v1.ImportResponse.OvertakenVersionsEntry
+	2, // 5: reckon.v1.ImportRequest.OvertakenVersionsEntry.value:type_name -> reckon.v1.OvertakenVersions
+	2, // 6: reckon.v1.ImportResponse.OvertakenVersionsEntry.value:type_name -> reckon.v1.OvertakenVersions
+	1, // 7: reckon.v1.Transfer.Import:input_type -> reckon.v1.ImportRequest
+	3, // 8: reckon.v1.Transfer.Import:output_type -> reckon.v1.ImportResponse
+	8, // [8:9] is the sub-list for method output_type
+	7, // [7:8] is the sub-list for method input_type
+	7, // [7:7] is the sub-list for extension type_name
+	7, // [7:7] is the sub-list for extension extendee
+	0, // [0:7] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_transfer_proto_init() }
@@ -365,13 +436,14 @@ func file_reckon_v1_transfer_proto_init() {
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_transfer_proto_rawDesc), len(file_reckon_v1_transfer_proto_rawDesc)),
-			NumEnums:      0,
+			NumEnums:      1,
 			NumMessages:   6,
 			NumExtensions: 0,
 			NumServices:   1,
 		},
 		GoTypes:           file_reckon_v1_transfer_proto_goTypes,
 		DependencyIndexes: file_reckon_v1_transfer_proto_depIdxs,
+		EnumInfos:         file_reckon_v1_transfer_proto_enumTypes,
 		MessageInfos:      file_reckon_v1_transfer_proto_msgTypes,
 	}.Build()
 	File_reckon_v1_transfer_proto = out.File

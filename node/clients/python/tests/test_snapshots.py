@@ -143,6 +143,19 @@ def test_upcast_changed_during_a_fold_repeats_it():
     assert count_events(script) == 3
 
 
+def test_loaded_snapshot_is_saved_without_earlier_revisions():
+    loaded = LoadSnapshotResponse(snapshot={"version": 0})
+    events = batch(0)
+    events.events.upcast_revisions.add(revision="a")
+    script = Script(header(0), events, None, SaveSnapshotResponse(), loaded, SaveSnapshotResponse())
+    count_events(script)
+    script.store.save_snapshot("s", 0, [1])
+    assert None not in SnapshotRecord(script.requests[-1].metadata).revisions.values()
+    script.store.load_snapshot("s")
+    script.store.save_snapshot("s", 0, [100])
+    assert list(SnapshotRecord(script.requests[-1].metadata).revisions.values()) == [None]
+
+
 @pytest.mark.parametrize(("state", "keep"), [([1], 1), ([NOON], 0)])
 def test_lossy_save_deletes_no_other_snapshot(state, keep):
     script = Script(LoadSnapshotResponse(), header(0), batch(0), None, SaveSnapshotResponse())

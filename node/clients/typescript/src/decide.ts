@@ -219,7 +219,13 @@ async function foldStream<S, E extends EventBody>(
 function chooseSnapshots<S, E extends EventBody>(
   connection: Connection,
   stream: string,
-  { snapshotEvery, snapshot = snapshotEvery !== undefined, upcast = false, signal }: StreamDecider<S, E>,
+  {
+    snapshotEvery,
+    snapshot = snapshotEvery !== undefined,
+    upcast = false,
+    acceptUnconverted = false,
+    signal,
+  }: StreamDecider<S, E>,
 ): DecisionSnapshots<S> | undefined {
   const every = snapshotEvery === undefined ? undefined : integer("snapshotEvery", snapshotEvery, 1);
   if (snapshot === false && every) throw invalid("snapshot", snapshot, "true or an object for snapshotEvery");
@@ -228,7 +234,14 @@ function chooseSnapshots<S, E extends EventBody>(
   checkKeys("snapshot", options, ["schemaVersion", "restore"]);
   const { schemaVersion = 1, restore } = options;
   if (restore !== undefined) checkType("snapshot.restore", restore, "function");
-  return new DecisionSnapshots(connection, stream, { schemaVersion, restore, every, upcast, signal });
+  return new DecisionSnapshots(connection, stream, {
+    schemaVersion,
+    restore,
+    every,
+    upcast,
+    acceptUnconverted,
+    signal,
+  });
 }
 
 function evolve<S, E extends EventBody>(

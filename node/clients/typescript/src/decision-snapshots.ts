@@ -43,6 +43,7 @@ export class DecisionSnapshots<S> {
       restore?: (saved: unknown) => S;
       every?: bigint;
       upcast: boolean;
+      acceptUnconverted: boolean;
     },
   ) {}
 
@@ -118,7 +119,7 @@ export class DecisionSnapshots<S> {
     const state = await record.restore(this.options.restore);
     const stateDoubt = record.compare(state, this.options.upcast);
     const check = (read: ReadRevisions) => {
-      const doubt = read.compare(snapshot.savedAtUs) ?? stateDoubt;
+      const doubt = read.compare(this.options.acceptUnconverted ? undefined : snapshot.savedAtUs) ?? stateDoubt;
       if (doubt) onDoubt(doubt);
     };
     return { state, version: snapshot.version, revisions: record.revisions, check };

@@ -28,6 +28,14 @@ export class RecentFolds {
     this.#folds.set(key, earlier ? merge(earlier, revisions) : revisions);
   }
 
+  /** The application has loaded the snapshot with this version, and may save it again in another form. */
+  forgetRevisions(stream: string, version: bigint): void {
+    for (const kind of ["folded", "appended"] as const) {
+      const known = this.#folds.get(`${kind} ${version} ${stream}`);
+      if (known) this.add(kind, stream, version, new Map(Array.from(known.keys(), (type) => [type, null])));
+    }
+  }
+
   setWhole(stream: string, version: bigint, isWhole: boolean): void {
     if (!isWhole) this.#incomplete.set(`${version} ${stream}`, true);
     else if (this.#incomplete.size > 0) this.#incomplete.delete(`${version} ${stream}`);

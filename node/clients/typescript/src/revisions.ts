@@ -36,8 +36,11 @@ export class ReadRevisions {
     }
   }
 
-  /** Throws if the snapshot was folded with other upcasts. Returns the cause if that is unknown. */
-  compare(savedAtUs: bigint): string | undefined {
+  /**
+   * Throws if the snapshot was folded with other upcasts. Returns the cause if that is unknown. With `savedAtUs`,
+   * unknown revisions do not match an upcast that is newer.
+   */
+  compare(savedAtUs?: bigint): string | undefined {
     let doubt;
     for (const [type, revision] of this.saved) {
       const current = this.#get(type);
@@ -45,7 +48,7 @@ export class ReadRevisions {
       if (current === undefined) doubt = "nodes before version 0.2.5 do not report their upcasts";
       else if (revision !== null && type !== ALL_TYPES)
         throw new MismatchError(`it was folded with other upcasts of ${type}`);
-      else if ((this.#reported.get(type)?.registeredAtUs ?? 0n) > savedAtUs)
+      else if (savedAtUs !== undefined && (this.#reported.get(type)?.registeredAtUs ?? 0n) > savedAtUs)
         throw new MismatchError("it does not record its upcasts, and is older than the newest one");
       else doubt = "it does not record the upcasts that it was folded with; snapshotEvery does";
     }

@@ -74,6 +74,7 @@ export async function loadSnapshot<S>(
   const snapshot = await findSnapshot(connection, streamId, options);
   if (!snapshot) return undefined;
   const { version, data, contentType, schemaVersion, savedAtUs } = snapshot;
+  RecentFolds.of(connection).forgetRevisions(streamId, version);
   return { version, state: decodeData(data, contentType) as S, schemaVersion, savedAt: dateOf(savedAtUs) };
 }
 

@@ -234,7 +234,7 @@ async fn report_history(
     output: &mut Output,
 ) -> Result<bool, Failure> {
     let request = v1::GetStreamRequest { stream_id: stream_id.to_owned(), consistency: None };
-    let v1::GetStreamResponse { stream, archived, deleted_below } =
+    let v1::GetStreamResponse { stream, archived, deleted_below, .. } =
         client.get_stream_with_archives(request).await?;
     let Some((first, last)) = archived.first().zip(archived.last()) else { return Ok(false) };
     if (first.first_version.max(from) + 1..=last.last_version).contains(&deleted_below) {

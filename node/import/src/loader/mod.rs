@@ -37,6 +37,8 @@ pub struct Rules {
     pub accept_incomplete: bool,
     /// A new event may be appended behind later ones of its stream.
     pub accept_out_of_order: bool,
+    /// Each [anonymous](Row::is_anonymous) row that equals a stored event counts as stored.
+    pub accept_equal_rows: bool,
 }
 
 impl Rules {
@@ -178,6 +180,7 @@ impl<'a> Loader<'a> {
     fn depends_on_other_rows(&self, refusal: &Error) -> bool {
         let may_be_removed = refusal.reason() == Some(Reason::EventsMissing);
         refusal.value("later_event_id").is_some()
+            || refusal.value("repetition").is_some()
             || (may_be_removed && self.rules.versions == Versions::Assigned)
     }
 
@@ -225,6 +228,17 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
+    /// A repeated or extended source has its stored rows at the beginning.
+    fn choose_repetition(&self, rows: &[Row]) -> v1::Repetition {
+        if self.rules.accept_equal_rows || !rows.iter().all(|row| row.is_anonymous) {
+            v1::Repetition::Unspecified
+        } else if self.report.imported == 0 {
+            v1::Repetition::Beginning
+        } else {
+            v1::Repetition::Whole
+        }
+    }
+
     /// Sends one request, and counts its rows if the store accepts it.
     async fn send(&mut self, rows: &[Row], versions: Versions) -> Result<(), Error> {
         let mut timeline = self.timeline;
@@ -242,6 +256,7 @@ impl<'a> Loader<'a> {
             findings.extend(row.findings.iter().map(|finding| (*finding, index)));
             events.push(event);
         }
+        let repetition = self.choose_repetition(rows);
         let has_all_versions = || rows.iter().all(|row| row.version().is_some());
         let request = v1::ImportRequest {
             events,
@@ -252,10 +267,15 @@ impl<'a> Loader<'a> {
             preceding_event_ids: self.passed.preceding(rows),
             overtaken_versions: self.passed.overtaken(rows),
             follows_stored_events: self.report.skipped > 0,
+            repetition: repetition.into(),
             accept_incomplete: self.rules.accept_incomplete,
             accept_out_of_order: self.rules.accept_out_of_order,
         };
         let (answer, was_repeated) = self.client.import_noting_retries(request).await?;
+        // Only this side knows that the request was no retry.
+        if repetition == v1::Repetition::Whole && answer.skipped > answer.removed && !was_repeated {
+            return Err(Error::of_equal_events());
+        }
         self.timeline = timeline;
         // A store accepts no preserved event after a removal, so a move needs no memory for its streams.
         if versions == Versions::Assigned {

@@ -75,7 +75,7 @@ impl Survey {
     pub fn add(&mut self, row: Row) -> io::Result<()> {
         let content = hash_content(&row);
         let is_unsorted = self.rules.refuses_redating() && self.timeline.is_unsorted(&row);
-        let Row { mut event, time, place, follows_removal, mut findings } = row;
+        let Row { mut event, time, place, follows_removal, mut findings, .. } = row;
         if self.rules.versions != Versions::Assigned {
             findings.extend(self.timeline.date(&mut event, time, now()).filter(|_| !is_unsorted));
         } else if let RowTime::At(time_us) = time {

@@ -47,14 +47,15 @@ pub fn add_services(routes: &mut ClientRoutes, pipeline: &Pipeline, options: Opt
     let (node, metrics) = (pipeline.admission.node(), pipeline.admission.metrics());
     let archiver = Archiver::new(node.environment().clone(), archives, metrics.archives().clone());
     reckon_grpc_transfer::add_services(routes, pipeline, &archiver, retention_interval);
-    aggregates::AggregatesService::new(pipeline).add_to(routes);
     causation::CausationService::new(pipeline).add_to(routes);
     schemas::SchemasService::new(pipeline).add_to(routes);
     snapshots::SnapshotsService::new(pipeline).add_to(routes);
     let streams = StreamsService::new(pipeline, archiver.clone());
     streams.clone().add_to(routes);
     let subscriptions = SubscriptionsService::new(pipeline, subscription_health_interval);
-    links::LinksService::new(pipeline, subscriptions.interests()).add_to(routes);
+    let links = links::LinksService::new(pipeline, subscriptions.interests());
+    links.clone().add_to(routes);
+    aggregates::AggregatesService::new(pipeline, links).add_to(routes);
     changes::ChangesService::new(pipeline, subscriptions.clone()).add_to(routes);
     subscriptions.clone().add_to(routes);
     Shared { archiver, streams, subscriptions }

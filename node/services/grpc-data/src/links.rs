@@ -74,6 +74,13 @@ impl LinksService {
         }
     }
 
+    /// Asks the leader for the position of the source event at which a link has stopped.
+    pub async fn find_failed_position(&self, name: &str) -> Result<Option<u64>, Status> {
+        let answer =
+            self.get(tonic::Request::new(v1::GetLinkRequest { name: name.to_owned() })).await?;
+        Ok(answer.link.and_then(|link| link.failed_position))
+    }
+
     async fn create_here(
         &self,
         leading: Leading,

@@ -9,17 +9,18 @@ use tonic::Status;
 /// Exceeds the positions that the recovery of a lost quorum can lose.
 const EPOCH_STEP: u64 = 1 << 32;
 
-/// Refuses an append that expects another history.
-pub fn check(member: &Member, expected: u64) -> Result<(), Status> {
+/// The number of the member's history. `None` below the level at which all members check it.
+pub fn current(member: &Member) -> Option<u64> {
     let summary = member.engine_summary();
-    // Earlier members drop the expectation when they forward an append.
-    if summary.level < FeatureLevel::NUMBERED_HISTORIES {
+    (summary.level >= FeatureLevel::NUMBERED_HISTORIES)
+        .then(|| number(member.identity().epoch, summary.last_loss_us))
+}
+
+/// Refuses an append that expects another history.
+pub(crate) fn check(member: &Member, expected: u64) -> Result<(), Status> {
+    let Some(history) = current(member).filter(|history| *history != expected) else {
         return Ok(());
-    }
-    let history = number(member.identity().epoch, summary.last_loss_us);
-    if history == expected {
-        return Ok(());
-    }
+    };
     Err(Reason::HistoryChanged.status(
         format!(
             "the append expects the history {expected}, but a restore, promotion or recovery has begun the history \

@@ -17,7 +17,7 @@ pub mod dispatch;
 pub mod encrypt;
 pub mod forward;
 pub mod guard;
-mod history;
+pub mod history;
 pub mod in_flight;
 mod leader_handlers;
 pub mod leader_hint;

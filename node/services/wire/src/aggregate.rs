@@ -98,7 +98,9 @@ pub fn removed_without_snapshot(stream_id: &str, first_version: u64) -> Status {
 
 /// The same refusal, if the snapshot of these events was folded with other upcasts.
 pub fn outdated_snapshot(stream_id: &str, first_version: u64, notice: &str) -> Status {
-    let cause = format!("{notice}; load it, convert its state, and save it again");
+    let cause = format!(
+        "{notice}; load it, convert its state if that has the earlier form, and save it again"
+    );
     lacks_snapshot(stream_id, first_version, &cause)
 }
 
@@ -192,6 +194,17 @@ pub fn aggregate_of_failed_filter(failures: v1::FilterFailures) -> Status {
              test the value in the expression, or {AGGREGATE_REMEDY}"
         ),
         [("filter_failures", events.to_string())],
+    )
+}
+
+/// The refusal of an aggregation over the stream of a link that has stopped at a source event.
+pub fn aggregate_of_failed_link(name: &str, position: u64) -> Status {
+    Reason::EventsMissing.status(
+        format!(
+            "the link {name:?} has failed at position {position}, and has derived no later event; correct the link, or \
+             set `accept_incomplete` to aggregate only the derived events"
+        ),
+        [("link", name.to_owned()), ("position", position.to_string())],
     )
 }
 

@@ -26,8 +26,8 @@ mod upcast;
 
 pub use aggregate::{
     aggregate_incomplete, aggregate_of_erased, aggregate_of_failed_filter,
-    check_fold_from_snapshot, empty_sum_field, event_reference, events_removed,
-    invalid_initial_state, no_source, not_aggregatable, outdated_snapshot,
+    aggregate_of_failed_link, check_fold_from_snapshot, empty_sum_field, event_reference,
+    events_removed, invalid_initial_state, no_source, not_aggregatable, outdated_snapshot,
     removed_without_snapshot, snapshot_not_aggregatable,
 };
 pub use answer::{append_response, event, list_response, notice, outcome_mismatch, stream_info};

@@ -4,6 +4,7 @@ mod archives;
 mod erasure;
 mod import_files;
 mod levels;
+mod link_sums;
 pub mod links;
 mod repeated_imports;
 mod schemas;

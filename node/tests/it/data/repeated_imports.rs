@@ -99,9 +99,35 @@ async fn other_order_fails_across_requests() {
     };
     // Stored lines may follow the new ones of other streams, and their own next lines may be new.
     let ordered = distant(lines("b", 0..1), "x", lines("c", 0..2) + &lines("b", 1..2));
-    assert_eq!(reckon(node, &ordered.import("")), "1502 imported, 2 already stored\n");
+    assert_eq!(
+        reckon(node, &ordered.import("--accept-equal-rows")),
+        "1502 imported, 2 already stored\n"
+    );
     let unordered = distant(lines("a", 0..1), "y", lines("a", 1..2));
-    assert_has(&reckon_fails(node, &unordered.import("")), "line 1502: this import has appended");
+    assert_has(
+        &reckon_fails(node, &unordered.import("--accept-equal-rows")),
+        "line 1502: this import has appended",
+    );
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn equal_row_of_another_file_is_not_dropped() {
+    let (store, _client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    reckon(node, &Input::new(&(lines("a", 0..2) + &lines("b", 0..1))).import(""));
+    for (name, rows, line, imported) in [
+        ("first", lines("a", 0..1) + &lines("a", 5..6), 1, 2),
+        ("later", lines("x", 0..1) + &lines("b", 0..1), 2, 1),
+        ("alone", lines("y", 0..1_000) + &lines("b", 0..1), 1_001, 1),
+        ("distant", lines("z", 0..1_000) + &lines("b", 0..1) + &lines("z", 0..1), 1_001, 2),
+    ] {
+        let file = Input::new(&rows);
+        assert_has(&reckon_fails(node, &file.import("")), &format!("line {line}: from here on"));
+        let remedy = format!("--source {name} --from-line {line}");
+        let printed = reckon(node, &file.import(&remedy));
+        assert_eq!(printed, format!("{imported} imported, 0 already stored\n"));
+        assert_has(&reckon(node, &file.import(&remedy)), "0 imported");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -352,6 +352,7 @@ async fn aggregate_checks_the_upcasts_of_its_snapshot() {
     assert_eq!(fold(UPCAST, "is used unchecked")["state"], amount);
     register(&client, 3, TO_AMOUNT).await;
     check_commands(node, &[(UPCAST, "error: older than the newest one")]);
+    fold(&format!("{UPCAST} --accept-unconverted"), "is used unchecked");
     save(&total, UNCONVERTED);
     check_commands(node, &[(STORED, ""), (UPCAST, "error: other upcasts of Placed")]);
 }

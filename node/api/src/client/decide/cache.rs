@@ -177,7 +177,8 @@ impl<'a> SnapshotCache<'a> {
         };
         let doubt = matches!(on_doubt, OnDoubt::Accept);
         let reported = fold.upcast.then(|| read.revisions());
-        match record.compare(reported.as_ref(), snapshot.saved_at_us) {
+        let saved_at_us = (!fold.accept_unconverted).then_some(snapshot.saved_at_us);
+        match record.compare(reported.as_ref(), saved_at_us) {
             Ok(()) => {}
             Err(Mismatch::Possible(cause)) if doubt => {
                 self.warn("is used unchecked, because events are missing", &cause);

@@ -11,6 +11,7 @@ from eventsourcing.dcb.api import DCBAppendCondition, DCBEvent, DCBQuery, DCBQue
 from eventsourcing.persistence import DataError, IntegrityError
 from recorded import SKIP, list_ids, make_events, pull, take
 
+import reckon
 from reckon.testing import start_node
 from reckon.v1.backup_pb2 import CreateBackupRequest, RestoreRequest
 from reckon.v1.backup_pb2_grpc import BackupsStub
@@ -70,7 +71,11 @@ def assert_lost(recorder, notification_id):
         take(recorder.subscribe(notification_id), 1)
 
 
-def test_follower_of_lost_events_fails(start, restorable):
+def fill_other_stream(store):
+    store.append(f"other-{uuid4()}", [reckon.NewEvent("Noted")] * 10, expect="any")
+
+
+def test_follower_of_lost_events_fails(start, store, restorable):
     writer = start().application_recorder()
     reader = start().application_recorder()
     kept = save(writer, 2)
@@ -80,6 +85,8 @@ def test_follower_of_lost_events_fails(start, restorable):
 
     for _ in range(2):
         restorable.restore()
+        assert_lost(start().application_recorder(), lost[-1])
+        fill_other_stream(store)
         assert_lost(start().application_recorder(), lost[-1])
         # The writer has outlived the restore. The store grows beyond its earlier end.
         new = save(writer, 4) + save(start().application_recorder(), 4)
@@ -107,7 +114,27 @@ def test_removed_event_of_earlier_history_is_not_lost(start, store, app, restora
         pull(start().application_recorder(), removed[0])
 
 
-def test_decision_on_lost_events_is_refused(start, restorable):
+def test_deleted_event_of_current_history_is_not_lost(start, store, app, restorable):
+    order = uuid4()
+    save(start().application_recorder(), 1)
+    restorable.back_up()
+    restorable.restore()
+    (removed,) = start().application_recorder().insert_events(make_events(order, 1))
+    store.delete_stream(f"{app}-{order}", expect="any")
+    assert pull(start().application_recorder(), removed) == []
+
+
+def test_ids_increase_behind_events_of_another_store(start, store, app):
+    history = 1 << 50
+    metadata = {"originator_version": 1, "notification_offset": history, "store_history": history}
+    store.append(f"{app}-{uuid4()}", [reckon.NewEvent("Imported", metadata=metadata)], expect="any")
+    recorder = start().application_recorder()
+    imported = recorder.max_notification_id()
+    new = save(recorder, 2)
+    assert list_ids(pull(start().application_recorder(), imported)) == new
+
+
+def test_decision_on_lost_events_is_refused(start, store, restorable):
     recorder = start(dcb=True).dcb_recorder()
     booking = [DCBEvent("Booked", b"1", ["seat:7"])]
     query = DCBQuery([DCBQueryItem(tags=["seat:7"])])
@@ -115,8 +142,10 @@ def test_decision_on_lost_events_is_refused(start, restorable):
     restorable.back_up()
     lost = recorder.append(booking)
     restorable.restore()
-    with pytest.raises(IntegrityError, match="was restored"):
-        recorder.append(booking, DCBAppendCondition(query, lost))
+    fill_other_stream(store)
+    for _ in range(2):
+        with pytest.raises(IntegrityError, match="was restored"):
+            recorder.append(booking, DCBAppendCondition(query, lost))
     new = recorder.append(booking, DCBAppendCondition(query, kept))
     for after in (kept, lost):
         with pytest.raises(IntegrityError):

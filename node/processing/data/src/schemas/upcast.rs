@@ -67,6 +67,10 @@ impl Upcaster {
         self
     }
 
+    pub const fn accepts_unconverted(&self) -> bool {
+        self.accepts_unconverted
+    }
+
     /// Converts only these types, each at most to this version.
     #[must_use]
     pub fn up_to(mut self, targets: BTreeMap<String, u32>) -> Self {

@@ -28,21 +28,25 @@ use snapshot::FromSnapshot;
 use tonic::{Request, Status};
 use versions::SeenVersions;
 
+use crate::links::LinksService;
+
 /// The aggregation service of one node.
 #[derive(Debug, Clone)]
 pub struct AggregatesService {
     admission: Arc<Admission>,
     upcasts: Upcasts,
+    links: LinksService,
     running: InFlight,
 }
 
 serve!(Aggregates for AggregatesService, data);
 
 impl AggregatesService {
-    pub fn new(pipeline: &Pipeline) -> Self {
+    pub fn new(pipeline: &Pipeline, links: LinksService) -> Self {
         Self {
             admission: pipeline.admission.clone(),
             upcasts: pipeline.upcasts.clone(),
+            links,
             running: InFlight::new("aggregations_max", limits::AGGREGATIONS_MAX),
         }
     }
@@ -157,6 +161,16 @@ impl AggregatesService {
         let aggregated = async {
             let _running = self.running.enter()?;
             let (_slot, member) = self.admission.admit_read(consistency, deadline.next()).await?;
+            // A read that accepts an older state must not need the leader.
+            let is_current = consistency
+                .and_then(|it| it.kind)
+                .is_none_or(|kind| matches!(kind, v1::consistency::Kind::Linearizable(_)));
+            if let Some(name) = selection.whole_link().filter(|_| is_current)
+                && member.reader().link(name).is_some()
+                && let Some(position) = self.links.find_failed_position(name).await?
+            {
+                return Err(wire::aggregate_of_failed_link(name, position));
+            }
             let admitted = self
                 .upcasts
                 .admit(is_upcast, is_upcast && accepts, &member, deadline.next())

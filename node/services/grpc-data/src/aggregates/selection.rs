@@ -6,6 +6,7 @@ use reckon_api::v1;
 use reckon_base::limits;
 use reckon_data::aggregate::StreamSet;
 use reckon_data::schemas::upcast::Upcaster;
+use reckon_engine::engine::links::LINK_STREAM_PREFIX;
 use reckon_engine::engine::{Direction, Page, ReadError, RecordedEvent, StateReader};
 use reckon_engine::filter::Filter;
 use reckon_requests::admission::Admission;
@@ -83,6 +84,13 @@ impl Selection {
         };
         let accept_incomplete = events.accept_incomplete;
         Ok(Self { source, times, direction, from_snapshot, accept_incomplete })
+    }
+
+    /// The link whose newest events the aggregation needs.
+    pub fn whole_link(&self) -> Option<&str> {
+        let Selected::Stream { stream_id, versions } = &self.source else { return None };
+        let has_end = versions.to.is_some() || self.times.until_us.is_some();
+        stream_id.strip_prefix(LINK_STREAM_PREFIX).filter(|_| !has_end && !self.accept_incomplete)
     }
 
     /// Also selects the remaining events that a snapshot includes.

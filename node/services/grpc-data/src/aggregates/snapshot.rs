@@ -82,7 +82,9 @@ fn check_upcasts(
 ) -> Result<FoldStart, Status> {
     let record = SnapshotRecord::decode(&snapshot.info.metadata);
     let current = upcaster.map(|it| it.revisions_for(&record));
-    let Err(cause) = record.compare(current.as_ref(), snapshot.info.entry.saved_at_us) else {
+    let is_any_age_accepted = upcaster.is_some_and(Upcaster::accepts_unconverted);
+    let saved_at_us = (!is_any_age_accepted).then_some(snapshot.info.entry.saved_at_us);
+    let Err(cause) = record.compare(current.as_ref(), saved_at_us) else {
         return Ok(FoldStart { snapshot: Some(snapshot), notice: String::new() });
     };
     let name = format!("the snapshot at version {}", snapshot.info.entry.version);

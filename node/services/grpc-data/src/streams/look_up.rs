@@ -28,7 +28,7 @@ impl StreamsService {
         let deadline = self.admission.deadline(&request);
         let v1::GetStreamRequest { stream_id, consistency } = request.into_inner();
         wire::check_stream_id(&stream_id)?;
-        self.look_up(ReadKind::StreamInfo, consistency, deadline, move |reader| {
+        let looking = self.look_up(ReadKind::StreamInfo, consistency, deadline, move |reader| {
             let state = reader.stream(&stream_id).map_err(wire::read_failed)?;
             let stream = Some(wire::stream_info(&stream_id, &state));
             let archived = archived_ranges(reader, &stream_id)?;
@@ -37,9 +37,12 @@ impl StreamsService {
             } else {
                 reader.life_start(&stream_id).map_err(wire::read_failed)?
             };
-            Ok(v1::GetStreamResponse { stream, archived, deleted_below })
-        })
-        .await
+            Ok(v1::GetStreamResponse { stream, archived, deleted_below, history: 0 })
+        });
+        let answer = looking.await?;
+        let history =
+            self.admission.node().member().and_then(|it| reckon_requests::history::current(&it));
+        Ok(v1::GetStreamResponse { history: history.unwrap_or_default(), ..answer })
     }
 
     pub(super) async fn version_at(

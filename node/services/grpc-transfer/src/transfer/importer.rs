@@ -45,6 +45,7 @@ impl Batch {
             preceding: wire::preceding_event_ids(&request)?,
             overtaken: wire::overtaken_versions(&request)?,
             follows_stored_events: request.follows_stored_events,
+            repetition: request.repetition(),
             accept_incomplete: request.accept_incomplete,
             accept_out_of_order: request.accept_out_of_order,
         };
@@ -64,6 +65,7 @@ impl Batch {
             preceding: BTreeMap::new(),
             overtaken: BTreeMap::new(),
             follows_stored_events: false,
+            repetition: v1::Repetition::Unspecified,
             // The target has the events before these, so no removal has reached them.
             accept_incomplete: continues,
             accept_out_of_order: true,

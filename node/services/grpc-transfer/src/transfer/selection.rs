@@ -26,6 +26,7 @@ pub(super) struct Candidates {
     pub overtaken: BTreeMap<String, v1::OvertakenVersions>,
     /// The event in `preceding` may be older than this import.
     pub follows_stored_events: bool,
+    pub repetition: v1::Repetition,
     pub accept_incomplete: bool,
     pub accept_out_of_order: bool,
 }
@@ -91,6 +92,7 @@ impl Candidates {
         let checks_removals = !self.accept_incomplete && reader.removals()? > 0;
         let checks_order = self.mode == ImportMode::Append && !self.accept_out_of_order;
         let mut selected = Selected::default();
+        let mut readable = Vec::new();
         let mut streams: HashMap<&str, StreamProgress> = HashMap::new();
         for (index, (event, id)) in self.events.iter().zip(&ids).enumerate() {
             let stream_id = event.record.stream_id();
@@ -112,6 +114,7 @@ impl Candidates {
                 if checks_order && self.was_overtaken(stream_id, stored.version) {
                     return Ok(Err(wire::overtaken_by_import(index, stream_id)));
                 }
+                readable.push(index);
                 progress.is_reversed |=
                     stored.version < *progress.first_stored.get_or_insert(stored.version);
                 progress.version = progress.version.max(Some(stored.version));
@@ -147,7 +150,27 @@ impl Candidates {
                 }
             }
         }
-        Ok(Ok(selected))
+        Ok(match self.find_doubtful(&readable, &selected) {
+            Some(index) => Err(v1::ImportRequest::refuse_equal_events(index)),
+            None => Ok(selected),
+        })
+    }
+
+    /// The first event that shows that the readable ones are not simply an earlier import of the same source.
+    fn find_doubtful(&self, readable: &[usize], selected: &Selected) -> Option<usize> {
+        let first_new = *selected.new.first()?;
+        // The source has had some events of that stream, but not all.
+        let departs = |index: &usize| {
+            let stream_id = self.events[*index].record.stream_id();
+            selected.overtaken.get(stream_id).is_some_and(|versions| versions.first > 0)
+        };
+        let first_doubtful = match self.repetition {
+            v1::Repetition::Unspecified => return None,
+            v1::Repetition::Beginning => readable.iter().find(|index| **index > first_new),
+            v1::Repetition::Whole => readable.first(),
+        };
+        let departure = selected.new.iter().copied().find(departs).map(|_| 0);
+        departure.or(first_doubtful.copied())
     }
 
     /// The new event that would follow the stored `version`, although the source has it before.

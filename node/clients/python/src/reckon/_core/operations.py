@@ -198,7 +198,14 @@ class Operations(SubscriptionOperations):
         snapshots = None
         if from_snapshot:
             snapshots = DecisionSnapshots(
-                self._caller, self._recent, stream, snapshot_schema_version, from_snapshot, snapshot_every, bool(upcast)
+                self._caller,
+                self._recent,
+                stream,
+                snapshot_schema_version,
+                from_snapshot,
+                snapshot_every,
+                bool(upcast),
+                accept_unconverted,
             )
         return await decider.run(lambda: decider.load_stream(snapshots), attempts)
 
@@ -281,7 +288,10 @@ class Operations(SubscriptionOperations):
         )
         if max_version is not None:
             request.max_version = check_number("max_version", max_version)
-        return await load_snapshot(self._caller, request)
+        snapshot = await load_snapshot(self._caller, request)
+        if snapshot:
+            self._recent.forget_revisions(request.stream_id, snapshot.version)
+        return snapshot
 
     async def stream_version(self, stream: Text) -> int:
         """Returns the last version, or -1 for an unknown or deleted stream. Both are values for `expect`."""

@@ -30,6 +30,12 @@ class RecentFolds:
                 merged[name] = revision if merged.get(name, revision) == revision else None
             self._folds.set(key, merged)
 
+    def forget_revisions(self, stream: str, version: int) -> None:
+        """The application has loaded the snapshot with this version, and may save it again in another form."""
+        for is_appended in (False, True):
+            if known := self._folds.get((stream, version, is_appended)):
+                self.add(stream, version, dict.fromkeys(known), is_appended=is_appended)
+
     def find(self, stream: str, version: int) -> Revisions:
         if self.incomplete.get((stream, version)):
             return {ALL_TYPES: None}

@@ -38,15 +38,18 @@ class ReadRevisions:
     def get(self, event_type: str) -> str | None:
         return self._reported.get(event_type) if self.upcast else ""
 
-    def compare(self, saved: Revisions, saved_at_us: int) -> str | None:
-        """Raises if a snapshot was folded with other upcasts. Returns the cause if that is unknown."""
+    def compare(self, saved: Revisions, saved_at_us: int | None) -> str | None:
+        """Raises if a snapshot was folded with other upcasts. Returns the cause if that is unknown.
+
+        With `saved_at_us`, unknown revisions do not match an upcast that is newer.
+        """
         doubt = None
         for event_type, revision in saved.items():
             current = self.get(event_type)
             if current is None:
                 doubt = "nodes before version 0.2.5 do not report their upcasts"
             elif current != revision and (revision is None or event_type == ALL_TYPES):
-                if self._registered_at_us.get(event_type, 0) > saved_at_us:
+                if saved_at_us is not None and self._registered_at_us.get(event_type, 0) > saved_at_us:
                     raise MismatchError("it does not record its upcasts, and is older than the newest one")
                 doubt = "it does not record the upcasts that it was folded with; snapshot_every does"
             elif current != revision:

@@ -59,6 +59,7 @@ class DecisionSnapshots[T]:
     restore: Callable[[Snapshot], T]
     every: int | None
     upcast: bool
+    accept_unconverted: bool
 
     async def fold(self, fold: Fold[T]) -> Folded[T]:
         """Folds from the latest snapshot or from the first event, and saves a snapshot if one is due."""
@@ -131,9 +132,10 @@ class DecisionSnapshots[T]:
     async def _begin(self, snapshot: Snapshot, record: SnapshotRecord, on_doubt: Callable[[str], None]) -> FoldStart[T]:
         state = await _restore(self.caller, self.restore, snapshot)
         state_doubt = record.compare(state, snapshot.data, self.upcast)
+        saved_at_us = None if self.accept_unconverted else snapshot.raw.saved_at_us
 
         def check(read: ReadRevisions) -> None:
-            if doubt := read.compare(record.revisions, snapshot.raw.saved_at_us) or state_doubt:
+            if doubt := read.compare(record.revisions, saved_at_us) or state_doubt:
                 on_doubt(doubt)
 
         return FoldStart(state, snapshot.version, record.revisions, check)

@@ -48,17 +48,16 @@ class ReckonDCBRecorder(ReckonRecorder, DCBRecorder):
             raise ProgrammingError("an append needs at least one event")
         if any(stream in event.tags for event in events):
             raise DataError(f"the tag {stream!r} is reserved: it marks all events of this application")
-        while True:
-            offset = self._storage.numbering.require_offset()
+
+        def attempt(offset: Offset, history: int) -> int:
+            after = condition.after if condition else None
+            if after and after <= offset.total and self._storage.history.is_lost(after):
+                raise IntegrityError("the store was restored, and has lost events of this decision")
             part = reckon.StreamAppend(stream, [self._build_event(event, offset) for event in events], "any")
-            converted = self._convert_condition(condition)
-            try:
-                appended = self._storage.client.append_to_history(offset.history, [part], converted)
-                return offset.compute_id(appended.last_position)
-            except reckon.HistoryChangedError as refusal:
-                self._storage.numbering.adopt_history(refusal)
-                if condition and condition.after and self._storage.history.is_lost(condition.after):
-                    raise IntegrityError("the store was restored, and has lost events of this decision") from refusal
+            appended = self._storage.client.append_to_history(history, [part], self._convert_condition(condition))
+            return offset.compute_id(appended.last_position)
+
+        return self._storage.numbering.append(attempt)
 
     def subscribe(self, query: DCBQuery | None = None, *, after: int | None = None) -> DCBSubscription[Self]:
         losses = self._storage.losses

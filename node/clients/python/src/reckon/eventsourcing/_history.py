@@ -21,15 +21,19 @@ class History:
         position = self._numbering.find_position_after(notification_id)
         if self._read_before(position, notification_id) is None:
             return False
-        self._numbering.forget()
+        self._numbering.reload()
         position = self._numbering.find_position_after(notification_id)
         read = self._read_before(position, notification_id)
         if read is None:
             return False
         next_position, may_be_removed = read
-        if self._numbering.is_beyond_the_end(notification_id, next_position):
+        offset = self._numbering.find_current_offset().total
+        # In the current history, an id without an event is only a bound.
+        if notification_id > offset:
+            return notification_id - offset > next_position
+        if position > next_position or not may_be_removed:
             return True
-        return not may_be_removed and self._numbering.precedes_later_history(notification_id, position)
+        return self._numbering.reaches_into_later_history(notification_id, position)
 
     def _read_before(self, position: int, notification_id: int) -> tuple[int, bool] | None:
         """Returns the end of the store, and whether an event may be removed. None: the last event has this id."""

@@ -13,6 +13,7 @@ from eventsourcing.application import LRUCache
 from eventsourcing.persistence import OperationalError
 
 import reckon
+from reckon.v1.streams_pb2 import GetStreamRequest, GetStreamResponse
 
 from ._connection import ignore_removals
 from ._layout import MOVED, Layout, Offset, Record, read_notification_id
@@ -20,6 +21,8 @@ from ._layout import MOVED, Layout, Offset, Record, read_notification_id
 # Each reader of moved events needs one entry.
 _POSITIONS_REMEMBERED = 1000
 _PAGE_EVENTS_MAX = 1000
+# Each repetition means that the history has changed again.
+_APPEND_ATTEMPTS = 3
 
 
 @dataclass(frozen=True)
@@ -70,30 +73,31 @@ class Numbering:
         self._has_allowed_write = False
         self._positions_after: LRUCache[int, int] = LRUCache(_POSITIONS_REMEMBERED)
 
-    def require_offset(self) -> Offset:
-        """Returns the offset for new events. Raises `OperationalError` during a move."""
-        state = self._load_state()
-        if isinstance(state, _Moving) or (isinstance(state, _Unused) and self._awaits_move()):
-            raise OperationalError(
-                f"the move of the application {self._layout.name!r} is not finished, so it cannot write; "
-                "stop its writers on the old database, and run `reckon-connect import --finish`"
-            )
-        return state.offset if self._history is None else replace(state.offset, history=self._history)
+    def append[T](self, attempt: Callable[[Offset, int], T]) -> T:
+        """Calls `attempt` with the offset for new events and the history to expect, until the store has that one."""
+        for _ in range(_APPEND_ATTEMPTS - 1):
+            try:
+                return attempt(*self._require_offset())
+            except reckon.HistoryChangedError:
+                self.reload()
+        return attempt(*self._require_offset())
 
-    def adopt_history(self, refusal: reckon.HistoryChangedError) -> None:
-        """Takes the number of the history for new events from the refusal of an append."""
-        self._history = int(refusal.values["history"])
-        self.forget()
-
-    def forget(self) -> None:
-        """Drops the offset and positions that were read, because a restore may have replaced their events."""
+    def reload(self) -> None:
+        """Reads the number of the history, and drops all that was read from events that a restore may have replaced."""
+        request = GetStreamRequest(stream_id=self._layout.marker_stream)
+        self._history = self._client.call(request, GetStreamResponse).history
         self._settled = None
         self._positions_after = LRUCache(_POSITIONS_REMEMBERED)
+
+    def find_current_offset(self) -> Offset:
+        """Returns the offset for new events, if the move is finished."""
+        state = self._load_state()
+        return Offset(0, 0) if isinstance(state, _Moving) else self._raise_offset(state.offset)
 
     def require_finished_move(self) -> None:
         """For a write that needs no offset. It reads the store only until it has succeeded once."""
         if not self._has_allowed_write:
-            self.require_offset()
+            self._require_offset()
             self._has_allowed_write = True
 
     def find_max_id(self) -> int | None:
@@ -118,7 +122,10 @@ class Numbering:
                 return self._skip_removed(notification_id, position, state.offset)
             self._positions_after.put(notification_id, position)
             return position
-        position = max(notification_id - state.offset.total, state.offset_from)
+        # All events of the current history may be removed.
+        current = self._raise_offset(state.offset)
+        offset = current if notification_id > current.total else state.offset
+        position = max(notification_id - offset.total, state.offset_from)
         # The id may belong to an event that has yet to be moved.
         return min(position, state.next_position) if isinstance(state, _Unused) else position
 
@@ -127,14 +134,13 @@ class Numbering:
         state = self._load_state()
         return not isinstance(state, _Moving) and notification_id > state.offset.moved
 
-    def is_beyond_the_end(self, notification_id: int, next_position: int) -> bool:
-        state = self._load_state()
-        return not isinstance(state, _Moving) and notification_id - state.offset.total > next_position
-
-    def precedes_later_history(self, notification_id: int, position: int) -> bool:
-        """Returns whether the next event from the position on is of a later history than this id."""
+    def reaches_into_later_history(self, notification_id: int, position: int) -> bool:
+        """Returns whether an id stands for a position of a later history. `position` is the one after the id."""
         following = self._find_nearest(position, backward=False)
-        return bool(following and following.offset and following.offset.total >= notification_id)
+        previous = self._find_nearest(position - 1, backward=True) if position else None
+        if not (following and previous and previous.offset) or following.offset == previous.offset:
+            return False
+        return notification_id - previous.offset.total > following.position
 
     def remember(self, record: Record) -> None:
         """Saves a search or a read when a reader continues after this event."""
@@ -145,6 +151,21 @@ class Numbering:
             self._settled = replace(settled, highest_id=max(settled.highest_id, record.notification_id))
         else:
             self._positions_after.put(record.notification_id, record.event.position + 1)
+
+    def _require_offset(self) -> tuple[Offset, int]:
+        """Raises `OperationalError` during a move."""
+        history = self._history
+        state = self._load_state()
+        if isinstance(state, _Moving) or (isinstance(state, _Unused) and self._awaits_move()):
+            raise OperationalError(
+                f"the move of the application {self._layout.name!r} is not finished, so it cannot write; "
+                "stop its writers on the old database, and run `reckon-connect import --finish`"
+            )
+        return self._raise_offset(state.offset), state.offset.history if history is None else history
+
+    def _raise_offset(self, newest: Offset) -> Offset:
+        """Never lowers it: imported events may have the higher history of another store."""
+        return replace(newest, history=max(newest.history, self._history or 0))
 
     def _load_state(self, notification_id: int = 0) -> _Moving | _Unused | _Settled:
         """Returns a state that is recent enough for this id."""

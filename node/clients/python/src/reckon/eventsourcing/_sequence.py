@@ -16,7 +16,7 @@ from ._layout import REMOVED_BEFORE_IMPORT, SKIPPED_AT_IMPORT, Record, describe_
 from ._numbering import Numbering, read_pages
 
 SKIP_MISSING = "RECKON_SKIP_MISSING_NOTIFICATIONS"
-_LOST_IDS = "the reader has processed ids that this store has not assigned, as after a restore"
+_LOST_IDS = "the reader has processed ids that this store has not assigned, as after a restore, so rebuild it"
 
 
 @dataclass(frozen=True)
@@ -80,8 +80,8 @@ class ApplicationSequence:
         self, selection: Selection[T], after: int | None, stop: int | None, limit: int, *, is_processed: bool = False
     ) -> list[T]:
         """Returns at most `limit` events, up to the id `stop`. `is_processed`: the reader has the event `after`."""
-        processed = after if is_processed else None
-        self._check_processed(selection, processed)
+        if is_processed:
+            self._check_processed(selection, after)
         if limit <= 0 or (stop is not None and stop <= (after or 0)):
             return []
         start = self._numbering.find_position_after(after)
@@ -91,8 +91,6 @@ class ApplicationSequence:
         items = []
         last = None
         for record, item in _convert(events, selection, after, stop):
-            if not last:
-                self._check_crossing(selection, processed, record)
             items.append(item)
             last = record
             if len(items) == limit:
@@ -136,19 +134,12 @@ class ApplicationSequence:
                 on_incomplete=selection.report_incomplete,
             )
             with closing(follower):
-                for index, (record, item) in enumerate(_convert(follower, selection, after, None)):
-                    if index == 0:
-                        self._check_crossing(selection, after, record)
+                for _, item in _convert(follower, selection, after, None):
                     yield item
 
     def _check_processed[T](self, selection: Selection[T], processed: int | None) -> None:
         if processed and self._history.is_lost(processed):
             selection.on_missing(_LOST_IDS)
-
-    def _check_crossing[T](self, selection: Selection[T], processed: int | None, first: Record) -> None:
-        """Only the first event of a later history may show that the processed one is lost."""
-        if processed and first.offset and first.offset.total >= processed:
-            self._check_processed(selection, processed)
 
 
 class Feed[T]:

@@ -34,13 +34,15 @@ class Storage:
         if not stored_events and tracking is None:
             return []
         groups = self._group(stored_events)
-        while True:
-            offset = self._choose_offset(has_events=bool(groups))
-            try:
-                appended = self._append(groups, offset, tracking)
-                break
-            except reckon.HistoryChangedError as refusal:
-                self.numbering.adopt_history(refusal)
+        if groups:
+            offset, appended = self.numbering.append(
+                lambda offset, history: (offset, self._append(groups, offset, history, tracking))
+            )
+        else:
+            self.numbering.require_finished_move()
+            # A tracking record has no id, so it fits any history.
+            offset = Offset(0, 0)
+            appended = self._append(groups, offset, None, tracking)
 
         if tracking:
             self.tracking.remember(tracking, appended)
@@ -53,12 +55,6 @@ class Storage:
                 ids[id(event)] = offset.compute_id(position)
                 position += 1
         return [ids[id(event)] for event in stored_events]
-
-    def _choose_offset(self, *, has_events: bool) -> Offset:
-        if has_events:
-            return self.numbering.require_offset()
-        self.numbering.require_finished_move()
-        return Offset(0, 0)
 
     def _group(self, stored_events: Sequence[StoredEvent]) -> dict[str, list[StoredEvent]]:
         groups: dict[str, list[StoredEvent]] = {}
@@ -74,7 +70,7 @@ class Storage:
         return groups
 
     def _append(
-        self, groups: dict[str, list[StoredEvent]], offset: Offset, tracking: Tracking | None
+        self, groups: dict[str, list[StoredEvent]], offset: Offset, history: int | None, tracking: Tracking | None
     ) -> reckon.Appended:
         """The client repeats a call with the same event ids. This loop repeats only appends that were refused."""
         parts = {stream: self._build_append(stream, events, offset) for stream, events in groups.items()}
@@ -83,8 +79,7 @@ class Storage:
         tracked = [self.tracking.build_append(tracking)] if tracking else []
         while True:
             try:
-                # A tracking record has no id, so it fits any history.
-                return self.client.append_to_history(offset.history if groups else None, [*parts.values(), *tracked])
+                return self.client.append_to_history(history, [*parts.values(), *tracked])
             except reckon.WrongExpectedVersionError as conflict:
                 stream = conflict.stream
                 if tracking and stream == tracked[0].stream:

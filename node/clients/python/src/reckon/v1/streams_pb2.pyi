@@ -372,14 +372,16 @@ class GetStreamRequest(_message.Message):
     def __init__(self, stream_id: _Optional[str] = ..., consistency: _Optional[_Union[Consistency, _Mapping]] = ...) -> None: ...
 
 class GetStreamResponse(_message.Message):
-    __slots__ = ("stream", "archived", "deleted_below")
+    __slots__ = ("stream", "archived", "deleted_below", "history")
     STREAM_FIELD_NUMBER: _ClassVar[int]
     ARCHIVED_FIELD_NUMBER: _ClassVar[int]
     DELETED_BELOW_FIELD_NUMBER: _ClassVar[int]
+    HISTORY_FIELD_NUMBER: _ClassVar[int]
     stream: StreamInfo
     archived: _containers.RepeatedCompositeFieldContainer[ArchivedRange]
     deleted_below: int
-    def __init__(self, stream: _Optional[_Union[StreamInfo, _Mapping]] = ..., archived: _Optional[_Iterable[_Union[ArchivedRange, _Mapping]]] = ..., deleted_below: _Optional[int] = ...) -> None: ...
+    history: int
+    def __init__(self, stream: _Optional[_Union[StreamInfo, _Mapping]] = ..., archived: _Optional[_Iterable[_Union[ArchivedRange, _Mapping]]] = ..., deleted_below: _Optional[int] = ..., history: _Optional[int] = ...) -> None: ...
 
 class ArchivedRange(_message.Message):
     __slots__ = ("first_version", "last_version")

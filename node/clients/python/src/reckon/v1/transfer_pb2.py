@@ -26,7 +26,7 @@ from reckon.v1 import event_pb2 as reckon_dot_v1_dot_event__pb2
 from reckon.v1 import rights_pb2 as reckon_dot_v1_dot_rights__pb2
 
 
-DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18reckon/v1/transfer.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\xf3\x03\n\rImportRequest\x12 \n\x06\x65vents\x18\x01 \x03(\x0b\x32\x10.reckon.v1.Event\x12\x10\n\x08preserve\x18\x02 \x01(\x08\x12\x13\n\x0b\x61llow_plain\x18\x03 \x01(\x08\x12\x15\n\rwhole_streams\x18\x04 \x01(\x08\x12L\n\x13preceding_event_ids\x18\x05 \x03(\x0b\x32/.reckon.v1.ImportRequest.PrecedingEventIdsEntry\x12\x19\n\x11\x61\x63\x63\x65pt_incomplete\x18\x06 \x01(\x08\x12\x1b\n\x13\x61\x63\x63\x65pt_out_of_order\x18\x07 \x01(\x08\x12K\n\x12overtaken_versions\x18\x08 \x03(\x0b\x32/.reckon.v1.ImportRequest.OvertakenVersionsEntry\x12\x1d\n\x15\x66ollows_stored_events\x18\t \x01(\x08\x1a\x38\n\x16PrecedingEventIdsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1aV\n\x16OvertakenVersionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12+\n\x05value\x18\x02 \x01(\x0b\x32\x1c.reckon.v1.OvertakenVersions:\x02\x38\x01\"0\n\x11OvertakenVersions\x12\r\n\x05\x66irst\x18\x01 \x01(\x04\x12\x0c\n\x04last\x18\x02 \x01(\x04\"\x86\x02\n\x0eImportResponse\x12\x10\n\x08imported\x18\x01 \x01(\x04\x12\x0f\n\x07skipped\x18\x02 \x01(\x04\x12\x1a\n\x12\x65nded_preservation\x18\x03 \x01(\x08\x12\x0f\n\x07removed\x18\x04 \x01(\x04\x12L\n\x12overtaken_versions\x18\x05 \x03(\x0b\x32\x30.reckon.v1.ImportResponse.OvertakenVersionsEntry\x1aV\n\x16OvertakenVersionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12+\n\x05value\x18\x02 \x01(\x0b\x32\x1c.reckon.v1.OvertakenVersions:\x02\x38\x01\x32`\n\x08Transfer\x12T\n\x06Import\x12\x18.reckon.v1.ImportRequest\x1a\x19.reckon.v1.ImportResponse\"\x15\xb2\x85\x1c\rstream/append\xb8\x85\x1c\x01\x42?\n\rdev.reckon.v1B\rTransferProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
+DESCRIPTOR = _descriptor_pool.Default().AddSerializedFile(b'\n\x18reckon/v1/transfer.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\x9e\x04\n\rImportRequest\x12 \n\x06\x65vents\x18\x01 \x03(\x0b\x32\x10.reckon.v1.Event\x12\x10\n\x08preserve\x18\x02 \x01(\x08\x12\x13\n\x0b\x61llow_plain\x18\x03 \x01(\x08\x12\x15\n\rwhole_streams\x18\x04 \x01(\x08\x12L\n\x13preceding_event_ids\x18\x05 \x03(\x0b\x32/.reckon.v1.ImportRequest.PrecedingEventIdsEntry\x12\x19\n\x11\x61\x63\x63\x65pt_incomplete\x18\x06 \x01(\x08\x12\x1b\n\x13\x61\x63\x63\x65pt_out_of_order\x18\x07 \x01(\x08\x12K\n\x12overtaken_versions\x18\x08 \x03(\x0b\x32/.reckon.v1.ImportRequest.OvertakenVersionsEntry\x12\x1d\n\x15\x66ollows_stored_events\x18\t \x01(\x08\x12)\n\nrepetition\x18\n \x01(\x0e\x32\x15.reckon.v1.Repetition\x1a\x38\n\x16PrecedingEventIdsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12\r\n\x05value\x18\x02 \x01(\t:\x02\x38\x01\x1aV\n\x16OvertakenVersionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12+\n\x05value\x18\x02 \x01(\x0b\x32\x1c.reckon.v1.OvertakenVersions:\x02\x38\x01\"0\n\x11OvertakenVersions\x12\r\n\x05\x66irst\x18\x01 \x01(\x04\x12\x0c\n\x04last\x18\x02 \x01(\x04\"\x86\x02\n\x0eImportResponse\x12\x10\n\x08imported\x18\x01 \x01(\x04\x12\x0f\n\x07skipped\x18\x02 \x01(\x04\x12\x1a\n\x12\x65nded_preservation\x18\x03 \x01(\x08\x12\x0f\n\x07removed\x18\x04 \x01(\x04\x12L\n\x12overtaken_versions\x18\x05 \x03(\x0b\x32\x30.reckon.v1.ImportResponse.OvertakenVersionsEntry\x1aV\n\x16OvertakenVersionsEntry\x12\x0b\n\x03key\x18\x01 \x01(\t\x12+\n\x05value\x18\x02 \x01(\x0b\x32\x1c.reckon.v1.OvertakenVersions:\x02\x38\x01*X\n\nRepetition\x12\x1a\n\x16REPETITION_UNSPECIFIED\x10\x00\x12\x18\n\x14REPETITION_BEGINNING\x10\x01\x12\x14\n\x10REPETITION_WHOLE\x10\x02\x32`\n\x08Transfer\x12T\n\x06Import\x12\x18.reckon.v1.ImportRequest\x1a\x19.reckon.v1.ImportResponse\"\x15\xb2\x85\x1c\rstream/append\xb8\x85\x1c\x01\x42?\n\rdev.reckon.v1B\rTransferProtoP\x01Z\x1dreckon.dev/reckon/v1;reckonv1b\x06proto3')
 
 _globals = globals()
 _builder.BuildMessageAndEnumDescriptors(DESCRIPTOR, _globals)
@@ -42,18 +42,20 @@ if not _descriptor._USE_C_DESCRIPTORS:
   _globals['_IMPORTRESPONSE_OVERTAKENVERSIONSENTRY']._serialized_options = b'8\001'
   _globals['_TRANSFER'].methods_by_name['Import']._loaded_options = None
   _globals['_TRANSFER'].methods_by_name['Import']._serialized_options = b'\262\205\034\rstream/append\270\205\034\001'
+  _globals['_REPETITION']._serialized_start=946
+  _globals['_REPETITION']._serialized_end=1034
   _globals['_IMPORTREQUEST']._serialized_start=87
-  _globals['_IMPORTREQUEST']._serialized_end=586
-  _globals['_IMPORTREQUEST_PRECEDINGEVENTIDSENTRY']._serialized_start=442
-  _globals['_IMPORTREQUEST_PRECEDINGEVENTIDSENTRY']._serialized_end=498
-  _globals['_IMPORTREQUEST_OVERTAKENVERSIONSENTRY']._serialized_start=500
-  _globals['_IMPORTREQUEST_OVERTAKENVERSIONSENTRY']._serialized_end=586
-  _globals['_OVERTAKENVERSIONS']._serialized_start=588
-  _globals['_OVERTAKENVERSIONS']._serialized_end=636
-  _globals['_IMPORTRESPONSE']._serialized_start=639
-  _globals['_IMPORTRESPONSE']._serialized_end=901
-  _globals['_IMPORTRESPONSE_OVERTAKENVERSIONSENTRY']._serialized_start=500
-  _globals['_IMPORTRESPONSE_OVERTAKENVERSIONSENTRY']._serialized_end=586
-  _globals['_TRANSFER']._serialized_start=903
-  _globals['_TRANSFER']._serialized_end=999
+  _globals['_IMPORTREQUEST']._serialized_end=629
+  _globals['_IMPORTREQUEST_PRECEDINGEVENTIDSENTRY']._serialized_start=485
+  _globals['_IMPORTREQUEST_PRECEDINGEVENTIDSENTRY']._serialized_end=541
+  _globals['_IMPORTREQUEST_OVERTAKENVERSIONSENTRY']._serialized_start=543
+  _globals['_IMPORTREQUEST_OVERTAKENVERSIONSENTRY']._serialized_end=629
+  _globals['_OVERTAKENVERSIONS']._serialized_start=631
+  _globals['_OVERTAKENVERSIONS']._serialized_end=679
+  _globals['_IMPORTRESPONSE']._serialized_start=682
+  _globals['_IMPORTRESPONSE']._serialized_end=944
+  _globals['_IMPORTRESPONSE_OVERTAKENVERSIONSENTRY']._serialized_start=543
+  _globals['_IMPORTRESPONSE_OVERTAKENVERSIONSENTRY']._serialized_end=629
+  _globals['_TRANSFER']._serialized_start=1036
+  _globals['_TRANSFER']._serialized_end=1132
 # @@protoc_insertion_point(module_scope)

@@ -159,7 +159,9 @@ impl<'a> Converter<'a> {
         let Some(version) = version else {
             let content = Fingerprint::of(cells.record, cells.layout);
             let earlier = self.history.count_earlier(content);
-            return row.derive_id(format_args!("{:032x}/{earlier}", content.0));
+            row.is_anonymous = !matches!(row.time, RowTime::At(_));
+            let source = self.options.source.as_ref().map_or_default(|name| format!("/{name}"));
+            return row.derive_id(format_args!("{:032x}/{earlier}{source}", content.0));
         };
         let earlier = if self.options.renumber {
             let place = format!("{version}@{}", row.event.stream_id);

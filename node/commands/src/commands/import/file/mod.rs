@@ -68,6 +68,9 @@ pub struct FromFile {
     /// Append a new event although its stream has events that follow it in the file.
     #[arg(long, conflicts_with_all = ["from", "preserve"])]
     accept_out_of_order: bool,
+    /// Count each row without id, version and time as stored if it equals a stored event.
+    #[arg(long, conflicts_with = "from")]
+    accept_equal_rows: bool,
     /// Start at this line of the file.
     #[arg(long, value_name = "LINE", default_value_t = 1, hide_default_value = true)]
     from_line: u64,
@@ -102,6 +105,11 @@ impl FromFile {
             allow_plain: self.allow_plain,
             accept_incomplete: self.accept_incomplete,
             accept_out_of_order: self.accept_out_of_order,
+            // These options continue a file of which some streams were left out.
+            accept_equal_rows: self.accept_equal_rows
+                || self.skip_removed
+                || self.accept_incomplete
+                || self.accept_out_of_order,
             ..rules
         };
         if self.dry_run {

@@ -24,6 +24,9 @@ pub struct ReadOptions {
     /// Put this text before the name of each stream.
     #[arg(long, value_name = "TEXT")]
     pub stream_prefix: Option<String>,
+    /// A name for this file. Its rows without id and version then differ from equal rows of other files.
+    #[arg(long, value_name = "NAME", conflicts_with = "from", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub source: Option<String>,
     /// The version of the first event of a stream in the file. Default: 0.
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     pub first_version: Option<i64>,

@@ -2,8 +2,8 @@
 // @generated from file reckon/v1/transfer.proto (package reckon.v1, syntax proto3)
 /* eslint-disable */
 
-import type { GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
-import { fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
+import type { GenEnum, GenFile, GenMessage, GenService } from "@bufbuild/protobuf/codegenv2";
+import { enumDesc, fileDesc, messageDesc, serviceDesc } from "@bufbuild/protobuf/codegenv2";
 import type { Event } from "./event_pb.js";
 import { file_reckon_v1_event } from "./event_pb.js";
 import { file_reckon_v1_rights } from "./rights_pb.js";
@@ -13,7 +13,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/transfer.proto.
  */
 export const file_reckon_v1_transfer: GenFile = /*@__PURE__*/
-  fileDesc("ChhyZWNrb24vdjEvdHJhbnNmZXIucHJvdG8SCXJlY2tvbi52MSLzAwoNSW1wb3J0UmVxdWVzdBIgCgZldmVudHMYASADKAsyEC5yZWNrb24udjEuRXZlbnQSEAoIcHJlc2VydmUYAiABKAgSEwoLYWxsb3dfcGxhaW4YAyABKAgSFQoNd2hvbGVfc3RyZWFtcxgEIAEoCBJMChNwcmVjZWRpbmdfZXZlbnRfaWRzGAUgAygLMi8ucmVja29uLnYxLkltcG9ydFJlcXVlc3QuUHJlY2VkaW5nRXZlbnRJZHNFbnRyeRIZChFhY2NlcHRfaW5jb21wbGV0ZRgGIAEoCBIbChNhY2NlcHRfb3V0X29mX29yZGVyGAcgASgIEksKEm92ZXJ0YWtlbl92ZXJzaW9ucxgIIAMoCzIvLnJlY2tvbi52MS5JbXBvcnRSZXF1ZXN0Lk92ZXJ0YWtlblZlcnNpb25zRW50cnkSHQoVZm9sbG93c19zdG9yZWRfZXZlbnRzGAkgASgIGjgKFlByZWNlZGluZ0V2ZW50SWRzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgJOgI4ARpWChZPdmVydGFrZW5WZXJzaW9uc0VudHJ5EgsKA2tleRgBIAEoCRIrCgV2YWx1ZRgCIAEoCzIcLnJlY2tvbi52MS5PdmVydGFrZW5WZXJzaW9uczoCOAEiMAoRT3ZlcnRha2VuVmVyc2lvbnMSDQoFZmlyc3QYASABKAQSDAoEbGFzdBgCIAEoBCKGAgoOSW1wb3J0UmVzcG9uc2USEAoIaW1wb3J0ZWQYASABKAQSDwoHc2tpcHBlZBgCIAEoBBIaChJlbmRlZF9wcmVzZXJ2YXRpb24YAyABKAgSDwoHcmVtb3ZlZBgEIAEoBBJMChJvdmVydGFrZW5fdmVyc2lvbnMYBSADKAsyMC5yZWNrb24udjEuSW1wb3J0UmVzcG9uc2UuT3ZlcnRha2VuVmVyc2lvbnNFbnRyeRpWChZPdmVydGFrZW5WZXJzaW9uc0VudHJ5EgsKA2tleRgBIAEoCRIrCgV2YWx1ZRgCIAEoCzIcLnJlY2tvbi52MS5PdmVydGFrZW5WZXJzaW9uczoCOAEyYAoIVHJhbnNmZXISVAoGSW1wb3J0EhgucmVja29uLnYxLkltcG9ydFJlcXVlc3QaGS5yZWNrb24udjEuSW1wb3J0UmVzcG9uc2UiFbKFHA1zdHJlYW0vYXBwZW5kuIUcAUI/Cg1kZXYucmVja29uLnYxQg1UcmFuc2ZlclByb3RvUAFaHXJlY2tvbi5kZXYvcmVja29uL3YxO3JlY2tvbnYxYgZwcm90bzM", [file_reckon_v1_event, file_reckon_v1_rights]);
+  fileDesc("ChhyZWNrb24vdjEvdHJhbnNmZXIucHJvdG8SCXJlY2tvbi52MSKeBAoNSW1wb3J0UmVxdWVzdBIgCgZldmVudHMYASADKAsyEC5yZWNrb24udjEuRXZlbnQSEAoIcHJlc2VydmUYAiABKAgSEwoLYWxsb3dfcGxhaW4YAyABKAgSFQoNd2hvbGVfc3RyZWFtcxgEIAEoCBJMChNwcmVjZWRpbmdfZXZlbnRfaWRzGAUgAygLMi8ucmVja29uLnYxLkltcG9ydFJlcXVlc3QuUHJlY2VkaW5nRXZlbnRJZHNFbnRyeRIZChFhY2NlcHRfaW5jb21wbGV0ZRgGIAEoCBIbChNhY2NlcHRfb3V0X29mX29yZGVyGAcgASgIEksKEm92ZXJ0YWtlbl92ZXJzaW9ucxgIIAMoCzIvLnJlY2tvbi52MS5JbXBvcnRSZXF1ZXN0Lk92ZXJ0YWtlblZlcnNpb25zRW50cnkSHQoVZm9sbG93c19zdG9yZWRfZXZlbnRzGAkgASgIEikKCnJlcGV0aXRpb24YCiABKA4yFS5yZWNrb24udjEuUmVwZXRpdGlvbho4ChZQcmVjZWRpbmdFdmVudElkc0VudHJ5EgsKA2tleRgBIAEoCRINCgV2YWx1ZRgCIAEoCToCOAEaVgoWT3ZlcnRha2VuVmVyc2lvbnNFbnRyeRILCgNrZXkYASABKAkSKwoFdmFsdWUYAiABKAsyHC5yZWNrb24udjEuT3ZlcnRha2VuVmVyc2lvbnM6AjgBIjAKEU92ZXJ0YWtlblZlcnNpb25zEg0KBWZpcnN0GAEgASgEEgwKBGxhc3QYAiABKAQihgIKDkltcG9ydFJlc3BvbnNlEhAKCGltcG9ydGVkGAEgASgEEg8KB3NraXBwZWQYAiABKAQSGgoSZW5kZWRfcHJlc2VydmF0aW9uGAMgASgIEg8KB3JlbW92ZWQYBCABKAQSTAoSb3ZlcnRha2VuX3ZlcnNpb25zGAUgAygLMjAucmVja29uLnYxLkltcG9ydFJlc3BvbnNlLk92ZXJ0YWtlblZlcnNpb25zRW50cnkaVgoWT3ZlcnRha2VuVmVyc2lvbnNFbnRyeRILCgNrZXkYASABKAkSKwoFdmFsdWUYAiABKAsyHC5yZWNrb24udjEuT3ZlcnRha2VuVmVyc2lvbnM6AjgBKlgKClJlcGV0aXRpb24SGgoWUkVQRVRJVElPTl9VTlNQRUNJRklFRBAAEhgKFFJFUEVUSVRJT05fQkVHSU5OSU5HEAESFAoQUkVQRVRJVElPTl9XSE9MRRACMmAKCFRyYW5zZmVyElQKBkltcG9ydBIYLnJlY2tvbi52MS5JbXBvcnRSZXF1ZXN0GhkucmVja29uLnYxLkltcG9ydFJlc3BvbnNlIhWyhRwNc3RyZWFtL2FwcGVuZLiFHAFCPwoNZGV2LnJlY2tvbi52MUINVHJhbnNmZXJQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z", [file_reckon_v1_event, file_reckon_v1_rights]);
 
 /**
  * @generated from message reckon.v1.ImportRequest
@@ -87,6 +87,14 @@ export type ImportRequest = Message<"reckon.v1.ImportRequest"> & {
    * @generated from field: bool follows_stored_events = 9;
    */
   followsStoredEvents: boolean;
+
+  /**
+   * Which events may count as already stored. Limit that if the ids derive from the contents alone, because another
+   * source may then have had the same id for another event.
+   *
+   * @generated from field: reckon.v1.Repetition repetition = 10;
+   */
+  repetition: Repetition;
 };
 
 /**
@@ -166,6 +174,38 @@ export type ImportResponse = Message<"reckon.v1.ImportResponse"> & {
  */
 export const ImportResponseSchema: GenMessage<ImportResponse> = /*@__PURE__*/
   messageDesc(file_reckon_v1_transfer, 2);
+
+/**
+ * @generated from enum reckon.v1.Repetition
+ */
+export enum Repetition {
+  /**
+   * any events
+   *
+   * @generated from enum value: REPETITION_UNSPECIFIED = 0;
+   */
+  UNSPECIFIED = 0,
+
+  /**
+   * only the first ones of the request, and in a stream only up to its last event
+   *
+   * @generated from enum value: REPETITION_BEGINNING = 1;
+   */
+  BEGINNING = 1,
+
+  /**
+   * all events of the request, as after a lost answer, or none
+   *
+   * @generated from enum value: REPETITION_WHOLE = 2;
+   */
+  WHOLE = 2,
+}
+
+/**
+ * Describes the enum reckon.v1.Repetition.
+ */
+export const RepetitionSchema: GenEnum<Repetition> = /*@__PURE__*/
+  enumDesc(file_reckon_v1_transfer, 0);
 
 /**
  * Imports the events of another store. To export events, use `Streams.ReadAll`. Needs feature level 5.
