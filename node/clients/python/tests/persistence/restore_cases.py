@@ -31,8 +31,9 @@ class RestorableStore:
         self.address = self.url.removeprefix("reckon://")
 
     def back_up(self):
+        self.location = (self.folder / uuid4().hex).as_uri()
         with grpc.insecure_channel(self.address) as channel:
-            list(BackupsStub(channel).Create(CreateBackupRequest(url=(self.folder / "backups").as_uri())))
+            list(BackupsStub(channel).Create(CreateBackupRequest(url=self.location)))
 
     def restore(self):
         self.running.close()
@@ -43,8 +44,7 @@ class RestorableStore:
         self.running.callback(node.kill)
         with grpc.insecure_channel(self.address) as channel:
             volume_id = ClusterStub(channel).Status(StatusRequest(), wait_for_ready=True, timeout=60).volume_id
-            url = (self.folder / "backups").as_uri()
-            request = RestoreRequest(url=url, cluster_id=name, volume_id=volume_id, activate=True)
+            request = RestoreRequest(url=self.location, cluster_id=name, volume_id=volume_id, activate=True)
             list(BackupsStub(channel).Restore(request))
 
 
@@ -122,6 +122,30 @@ def test_deleted_event_of_current_history_is_not_lost(start, store, app, restora
     (removed,) = start().application_recorder().insert_events(make_events(order, 1))
     store.delete_stream(f"{app}-{order}", expect="any")
     assert pull(start().application_recorder(), removed) == []
+
+
+def test_deletion_of_a_kept_event_hides_no_loss(start, store, app, restorable):
+    order = uuid4()
+    save(start().application_recorder(), 1)
+    start().application_recorder().insert_events(make_events(order, 1))
+    restorable.back_up()
+    (lost,) = save(start().application_recorder(), 1)
+    restorable.restore()
+    store.delete_stream(f"{app}-{order}", expect="any")
+    assert_lost(start().application_recorder(), lost)
+
+
+def test_deleted_first_event_of_a_history_is_not_lost(start, store, app, restorable):
+    order = uuid4()
+    save(start().application_recorder(), 1)
+    restorable.back_up()
+    restorable.restore()
+    (removed,) = start().application_recorder().insert_events(make_events(order, 1))
+    store.delete_stream(f"{app}-{order}", expect="any")
+    kept = save(start().application_recorder(), 1)
+    restorable.back_up()
+    restorable.restore()
+    assert list_ids(pull(start().application_recorder(), removed)) == kept
 
 
 def test_ids_increase_behind_events_of_another_store(start, store, app):

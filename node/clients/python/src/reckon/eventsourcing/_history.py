@@ -1,9 +1,21 @@
 """Checks that the store has the event that a reader has processed last. A restored store may have lost it."""
 
+from dataclasses import dataclass
+
 import reckon
 
 from ._layout import Layout, Record
 from ._numbering import Numbering
+
+
+@dataclass(frozen=True)
+class _Nearest:
+    """The first event of a read."""
+
+    notification_id: int | None
+    # The read has passed a removed event, or may have.
+    has_gap: bool
+    next_position: int
 
 
 class History:
@@ -19,28 +31,26 @@ class History:
         if not self._numbering.is_appended(notification_id):
             return False
         position = self._numbering.find_position_after(notification_id)
-        if self._read_before(position, notification_id) is None:
+        if self._read_from(position - 1, backward=True).notification_id == notification_id:
             return False
         self._numbering.reload()
         position = self._numbering.find_position_after(notification_id)
-        read = self._read_before(position, notification_id)
-        if read is None:
+        before = self._read_from(position - 1, backward=True)
+        if before.notification_id == notification_id:
             return False
-        next_position, may_be_removed = read
         offset = self._numbering.find_current_offset().total
         # In the current history, an id without an event is only a bound.
         if notification_id > offset:
-            return notification_id - offset > next_position
-        if position > next_position or not may_be_removed:
+            return notification_id - offset > before.next_position
+        if position > before.next_position or self._numbering.reaches_into_later_history(notification_id, position):
             return True
-        return self._numbering.reaches_into_later_history(notification_id, position)
+        # If the event of the id is removed, reads in both directions pass it.
+        return not (before.has_gap and self._read_from(position - 1, backward=False).has_gap)
 
-    def _read_before(self, position: int, notification_id: int) -> tuple[int, bool] | None:
-        """Returns the end of the store, and whether an event may be removed. None: the last event has this id."""
+    def _read_from(self, position: int, *, backward: bool) -> _Nearest:
         removals: list[reckon.IncompleteError] = []
         read = self._client.read_all(
-            self._filter, start=max(position - 1, 0), backward=True, limit=1, on_incomplete=removals.append
+            self._filter, start=max(position, 0), backward=backward, limit=1, on_incomplete=removals.append
         )
-        if [Record.parse(event).notification_id for event in read] == [notification_id]:
-            return None
-        return read.next_position or 0, bool(removals) or read.doubt
+        ids = [Record.parse(event).notification_id for event in read]
+        return _Nearest(ids[0] if ids else None, bool(removals) or read.doubt, read.next_position or 0)

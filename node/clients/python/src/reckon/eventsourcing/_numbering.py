@@ -138,9 +138,10 @@ class Numbering:
         """Returns whether an id stands for a position of a later history. `position` is the one after the id."""
         following = self._find_nearest(position, backward=False)
         previous = self._find_nearest(position - 1, backward=True) if position else None
-        if not (following and previous and previous.offset) or following.offset == previous.offset:
+        if not (following and following.offset and previous and previous.offset):
             return False
-        return notification_id - previous.offset.total > following.position
+        is_later = following.offset.total >= notification_id
+        return is_later and notification_id - previous.offset.total > following.position
 
     def remember(self, record: Record) -> None:
         """Saves a search or a read when a reader continues after this event."""
