@@ -123,6 +123,11 @@ async fn consumer_parks_the_event_until_its_replay() {
     let consume = "consume pull --upcast --until-caught-up --concurrency 1";
     check_commands(follower, &[(consume, "error: has 1 parked event")]);
     assert_eq!(run(follower, "subscription peek pull"), "");
+    client_calls::create(&client, client_calls::all_events("exec")).await.unwrap();
+    let endpoint = follower.endpoint();
+    let consume =
+        format!("consume exec -e {endpoint} --upcast --until-caught-up --park-on 65 --exec true");
+    check_commands(follower, &[(&consume, "error: parked event"), (&consume, "")]);
 
     run(follower, CORRECTION);
     for (name, mut consumer, parked) in consumers {

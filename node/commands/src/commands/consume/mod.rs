@@ -1,23 +1,23 @@
 //! `reckon consume`: prints the events of a subscription, or runs a command for each.
 
 mod exec;
+mod unhandled;
 
 use std::cell::RefCell;
-use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::time::Duration;
 
 use reckon_api::client::{ConsumerOptions, Progress, Settlement};
-use reckon_api::{Client, Reason, v1};
+use reckon_api::{Client, v1};
 use tokio::sync::oneshot;
 
 use self::exec::Exec;
+use self::unhandled::{Unhandled, count_parked};
 use crate::arguments::time::duration;
 use crate::arguments::upcast::UpcastArgs;
 use crate::failure::Failure;
 use crate::output::events::{Shown, print};
 use crate::output::failures::Failures;
-use crate::output::words::count;
 use crate::output::{Output, print_notice, print_status_line, print_wait};
 use crate::process::{consumer_name, termination_signal};
 
@@ -119,13 +119,15 @@ impl Consume {
                 }
                 _ => {}
             });
-        let expects_parking = !self.park_on.is_empty();
+        // With `--park-on`, the events that were parked earlier are expected.
+        let expects_parking = self.until_caught_up && !self.park_on.is_empty();
+        let parked_before =
+            if expects_parking { count_parked(client, &self.subscription).await? } else { 0 };
         let exec = Exec::new(self.exec, self.park_on, &self.subscription);
         // A failure of this process ends the consumer. Neither the event nor the store causes it.
         let first_failure = RefCell::new(None::<Failure>);
         let output = RefCell::new(output);
-        // The positions of the events whose last attempt has failed.
-        let failed = RefCell::new(BTreeSet::new());
+        let unhandled = RefCell::new(Unhandled::default());
         let handler = async |delivery: v1::Delivery| {
             let mut failures = Failures::default();
             delivery.event.iter().for_each(|event| failures.add_event(event));
@@ -134,11 +136,8 @@ impl Consume {
                 let unable = |source| Failure::Input { name: exec.program(), source };
                 let settlement = exec.run(&delivery).await.map_err(unable)?;
                 output.borrow_mut().notices(describe_failure(&delivery, &settlement))?;
-                let position = delivery.event.map_or(0, |event| event.position);
-                if self.until_caught_up && matches!(settlement, Settlement::Retry { .. }) {
-                    failed.borrow_mut().insert(position);
-                } else {
-                    failed.borrow_mut().remove(&position);
+                if self.until_caught_up {
+                    unhandled.borrow_mut().note(&delivery, &settlement);
                 }
                 return Ok(settlement);
             }
@@ -174,41 +173,11 @@ impl Consume {
             return Err(failure);
         }
         ended?;
-        check_handled(&failed.borrow())?;
-        if self.until_caught_up && !expects_parking {
-            check_parked(client, &self.subscription).await?;
+        if self.until_caught_up {
+            unhandled.take().check(client, &self.subscription, parked_before).await?;
         }
         Ok(())
     }
-}
-
-/// The store parks events also without a failure of this run: for a failed upcast, or behind a parked event.
-async fn check_parked(client: &Client, name: &str) -> Result<(), Failure> {
-    let request = v1::GetSubscriptionRequest { subscription: Some(name.into()) };
-    let parked = match client.get_subscription(request).await {
-        // The right to consume is enough for this command.
-        Err(error) if error.reason() == Some(Reason::InsufficientPermissions) => 0,
-        found => found?.parked,
-    };
-    if parked == 0 {
-        return Ok(());
-    }
-    Err(Failure::Finding {
-        message: format!(
-            "the subscription has {} that no consumer has handled",
-            count(parked, "parked event")
-        ),
-        hint: "`reckon subscription parked` shows why; replay or discard them",
-    })
-}
-
-fn check_handled(failed: &BTreeSet<u64>) -> Result<(), Failure> {
-    let Some(first) = failed.first() else { return Ok(()) };
-    let events = count(failed.len() as u64, "event");
-    Err(Failure::Finding {
-        message: format!("the command has failed for {events}, first at position {first}"),
-        hint: "such events wait for a retry, or are parked: see `reckon subscription health`",
-    })
 }
 
 fn describe_overrun(delivery: v1::Delivery) -> String {
