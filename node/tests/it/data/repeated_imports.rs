@@ -116,7 +116,9 @@ async fn equal_row_of_another_file_is_not_dropped() {
     let node = &store.nodes[0];
     reckon(node, &Input::new(&(lines("a", 0..2) + &lines("b", 0..1))).import(""));
     for (name, rows, line, imported) in [
+        ("sorted", lines("a", 0..2) + &lines("c", 0..1), 1, 3),
         ("first", lines("a", 0..1) + &lines("a", 5..6), 1, 2),
+        ("behind", lines("b", 7..8) + &lines("b", 0..1), 2, 1),
         ("later", lines("x", 0..1) + &lines("b", 0..1), 2, 1),
         ("alone", lines("y", 0..1_000) + &lines("b", 0..1), 1_001, 1),
         ("distant", lines("z", 0..1_000) + &lines("b", 0..1) + &lines("z", 0..1), 1_001, 2),

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, HashMap};
 use reckon_api::v1;
 use reckon_base::limits::{IMPORT_COMPARED_REMOVALS_MAX, IMPORT_TIME_ERROR_MAX};
 use reckon_engine::engine::import::{ImportEvent, ImportMode};
-use reckon_engine::engine::{ReadError, Refusal, StateReader, StreamRead};
+use reckon_engine::engine::{AllRead, ReadError, RecordedEvent, Refusal, StateReader, StreamRead};
 use reckon_requests::wire;
 use tonic::Status;
 use uuid::Uuid;
@@ -93,6 +93,7 @@ impl Candidates {
         let checks_order = self.mode == ImportMode::Append && !self.accept_out_of_order;
         let mut selected = Selected::default();
         let mut readable = Vec::new();
+        let mut last_readable = None;
         let mut streams: HashMap<&str, StreamProgress> = HashMap::new();
         for (index, (event, id)) in self.events.iter().zip(&ids).enumerate() {
             let stream_id = event.record.stream_id();
@@ -109,7 +110,12 @@ impl Candidates {
                 if checks_order
                     && let Some(late) = self.find_late(reader, *progress, stored.version)?
                 {
-                    return Ok(Err(wire::imported_out_of_order(late, stream_id, event_id)));
+                    return Ok(Err(match self.repetition {
+                        v1::Repetition::Unspecified => {
+                            wire::imported_out_of_order(late, stream_id, event_id)
+                        }
+                        _ => v1::ImportRequest::refuse_equal_events(index),
+                    }));
                 }
                 if checks_order && self.was_overtaken(stream_id, stored.version) {
                     return Ok(Err(wire::overtaken_by_import(index, stream_id)));
@@ -118,6 +124,7 @@ impl Candidates {
                 progress.is_reversed |=
                     stored.version < *progress.first_stored.get_or_insert(stored.version);
                 progress.version = progress.version.max(Some(stored.version));
+                last_readable = Some(stored);
                 continue;
             }
             let past = if checks_removals {
@@ -150,10 +157,17 @@ impl Candidates {
                 }
             }
         }
-        Ok(match self.find_doubtful(&readable, &selected) {
-            Some(index) => Err(v1::ImportRequest::refuse_equal_events(index)),
-            None => Ok(selected),
-        })
+        let mut doubtful = self.find_doubtful(&readable, &selected);
+        if doubtful.is_none()
+            && self.repetition == v1::Repetition::Beginning
+            && !selected.new.is_empty()
+            && let Some(last) = last_readable
+            && is_continued(reader, &last)?
+        {
+            doubtful = Some(0);
+        }
+        Ok(doubtful
+            .map_or(Ok(selected), |index| Err(v1::ImportRequest::refuse_equal_events(index))))
     }
 
     /// The first event that shows that the readable ones are not simply an earlier import of the same source.
@@ -258,6 +272,15 @@ impl Candidates {
         let found = reader.with_removed_from(0).without_decryption().event(*event_id)?;
         Ok(found.filter(|it| it.stream_id() == stream_id).map(|it| it.version))
     }
+}
+
+/// Whether the request that has stored an event had a further one. An interrupted or extended source continues only
+/// where a request has ended.
+fn is_continued(reader: &StateReader, event: &RecordedEvent) -> Result<bool, ReadError> {
+    let next = event.position + 1;
+    let read = AllRead { from: next, first: next, events_max: 1, ..AllRead::default() };
+    let page = reader.without_decryption().read_all(&read)?;
+    Ok(page.events.first().is_some_and(|next| next.epoch_us == event.epoch_us))
 }
 
 impl Cut {

@@ -108,8 +108,7 @@ impl FromFile {
             // These options continue a file of which some streams were left out.
             accept_equal_rows: self.accept_equal_rows
                 || self.skip_removed
-                || self.accept_incomplete
-                || self.accept_out_of_order,
+                || self.accept_incomplete,
             ..rules
         };
         if self.dry_run {
