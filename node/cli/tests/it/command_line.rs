@@ -151,12 +151,16 @@ fn piped_data_without_the_option_appends_nothing() {
 }
 
 #[test]
-fn failed_append_names_unread_input_and_id() {
+fn append_without_data_needs_a_closed_pipe() {
     let append = ["append", "s", "--type", "T", "--timeout", "100ms", "-e", &unused_address()];
-    let (_, _, stderr) = ended(reckon().args(append).stdin(Stdio::piped()));
-    assert!(stderr.contains("`--data -`") && stderr.contains("`--id "), "{stderr}");
-    let (_, _, stderr) = ended(reckon().args(append).stdin(Stdio::null()));
-    assert!(!stderr.contains("notice"), "{stderr}");
+    let (reader, writer) = std::io::pipe().unwrap();
+    let (code, _, stderr) = ended(reckon().args(append).stdin(reader.try_clone().unwrap()));
+    assert!(code == 2 && stderr.contains("open pipe"), "{stderr}");
+    drop(writer);
+    for empty in [reader.into(), Stdio::null()] {
+        let (_, _, stderr) = ended(reckon().args(append).stdin(empty));
+        assert!(stderr.contains("`--id ") && !stderr.contains("standard input"), "{stderr}");
+    }
 }
 
 #[test]

@@ -9,6 +9,7 @@ use std::os::fd::AsFd as _;
 use std::os::unix::fs::FileTypeExt as _;
 
 use reckon_api::text;
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 
 use crate::failure::Failure;
 
@@ -33,15 +34,29 @@ pub fn content(argument: &str, may_be_stdin: bool) -> Result<Vec<u8>, Failure> {
     }
 }
 
-/// Whether standard input is a pipe, or a file with contents. Reads nothing, because the input may belong to a script.
-pub fn is_stdin_redirected() -> bool {
-    let found = io::stdin().as_fd().try_clone_to_owned().and_then(|it| File::from(it).metadata());
-    found.is_ok_and(|it| it.file_type().is_fifo() || it.is_file() && it.len() > 0)
+/// What a pipe or file on standard input has for a command that does not read it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum UnreadInput {
+    None,
+    Data,
+    /// The pipe is empty, but its writer has not closed it.
+    Undecided,
 }
 
-/// Whether such an input has unread bytes now.
-pub fn has_waiting_input() -> bool {
-    rustix::io::ioctl_fionread(io::stdin()).is_ok_and(|bytes| bytes > 0)
+/// Waits briefly for the first byte or the end. Reads nothing, because the input may belong to a script.
+pub fn find_unread_input() -> UnreadInput {
+    const WAIT: Timespec = Timespec { tv_sec: 1, tv_nsec: 0 };
+    let stdin = io::stdin();
+    let found = stdin.as_fd().try_clone_to_owned().and_then(|it| File::from(it).metadata());
+    if !found.is_ok_and(|it| it.file_type().is_fifo() || it.is_file()) {
+        return UnreadInput::None;
+    }
+    let ready = poll(&mut [PollFd::new(&stdin, PollFlags::IN)], Some(&WAIT));
+    match (ready, rustix::io::ioctl_fionread(&stdin)) {
+        (_, Ok(1..)) => UnreadInput::Data,
+        (Ok(1..), _) => UnreadInput::None,
+        _ => UnreadInput::Undecided,
+    }
 }
 
 /// Checks that the bytes are JSON and converts them to UTF-8. The store accepts any bytes, but invalid JSON on the

@@ -12,7 +12,7 @@ use crate::arguments::expectation::Expectation;
 use crate::arguments::query::{Item, QUERY_ITEM, query};
 use crate::event_json::{JSON, is_json};
 use crate::failure::{Failure, hint_for};
-use crate::input::{content, has_waiting_input, is_stdin_redirected, json};
+use crate::input::{UnreadInput, content, find_unread_input, json};
 use crate::output::{self, Output};
 
 /// Append one event to a stream, or many events from a file or standard input.
@@ -111,23 +111,14 @@ impl Append {
         }
         let (stream, mut event) = self.event()?;
         match self.data.as_deref() {
-            None if is_stdin_redirected() && has_waiting_input() => {
-                return Err(Failure::Usage {
-                    message: "standard input has data, but the event has none, so nothing is appended".to_owned(),
-                    hint: Some("`--data -` reads standard input, and `--data ''` appends an event without data"),
-                });
-            }
-            // A script or ssh may pass an empty pipe to each command.
-            None if is_stdin_redirected() => output.notice(
-                "the event has no data: `--data -` reads standard input, and `--data ''` omits this notice",
-            )?,
+            None => check_unread_input()?,
             Some(source) if !source.is_empty() && event.data.is_empty() => {
                 return Err(Failure::Usage {
                     message: format!("`--data {source}` is empty, so nothing is appended"),
                     hint: Some("`--data ''` appends an event without data"),
                 });
             }
-            _ => {}
+            Some(_) => {}
         }
         let event_id = self.id.unwrap_or_else(Uuid::now_v7);
         event.event_id = Some(event_id.to_string());
@@ -174,6 +165,23 @@ impl Append {
         };
         Ok((stream, event))
     }
+}
+
+/// Refuses an event without data whose data may be on standard input.
+fn check_unread_input() -> Result<(), Failure> {
+    let finding = match find_unread_input() {
+        UnreadInput::None => return Ok(()),
+        UnreadInput::Data => "has data",
+        UnreadInput::Undecided => "is an open pipe and may get data",
+    };
+    Err(Failure::Usage {
+        message: format!(
+            "standard input {finding}, but the event has none, so nothing is appended"
+        ),
+        hint: Some(
+            "`--data -` reads standard input, and `--data ''` appends an event without data",
+        ),
+    })
 }
 
 /// After retries, any attempt may have stored the event. Only its id makes another run of the command safe.
