@@ -135,7 +135,6 @@ fn inputs<'a>(
         pods: &context.pods,
         claim_template: seen.claim_template.as_ref(),
         volume_size,
-        credentials: seen.secrets.backup_uid.as_deref(),
         secrets: &seen.secrets.digests,
         lacks_backup_claim: lacks_backup_claim(seen),
         lacks_archive_objects: seen

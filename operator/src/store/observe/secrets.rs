@@ -14,9 +14,7 @@ use crate::store::resources::revision::{self, SecretDigests};
 #[derive(Debug, Default)]
 pub struct Secrets {
     pub digests: SecretDigests,
-    /// The UID of the Secret in `spec.backup.credentials`.
-    pub backup_uid: Option<String>,
-    /// Its name, if it does not exist.
+    /// The name of the Secret in `spec.backup.credentials`, if it does not exist.
     pub missing_for_backups: Option<String>,
 }
 
@@ -36,8 +34,6 @@ pub(super) async fn observe(
         secrets.digests.extend(digest.map(|digest| (name.to_owned(), digest)));
         if of_backups == Some(name) {
             secrets.missing_for_backups = found.is_none().then(|| name.to_owned());
-            secrets.backup_uid =
-                found.map_or_else(|| set.and_then(revision::credentials), |it| it.uid());
         }
     }
     Ok(secrets)

@@ -25,7 +25,7 @@ pub fn secret_names(store: &EventStore) -> BTreeSet<&str> {
     of_backups.into_iter().chain(of_archive).chain(of_otlp).collect()
 }
 
-/// Pods show the UID too, so only the shortness of the digest hides the keys: it fits countless ones.
+/// The digest is keyed with the UID, which only readers of the Secret know. So no object of a store may show that UID.
 pub fn secret_digest(secret: &Secret) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA256, secret.uid().unwrap_or_default().as_bytes());
     let signed = hmac::sign(&key, json!(secret.data).to_string().as_bytes());

@@ -104,8 +104,6 @@ pub struct Inputs<'a> {
     pub claim_template: Option<&'a ClaimTemplate>,
     /// The target size of each volume.
     pub volume_size: &'a Quantity,
-    /// The UID of the Secret with the backup credentials; absent if there never was one.
-    pub credentials: Option<&'a str>,
     /// The Secrets in the environment. One that was deleted has its last digest.
     pub secrets: &'a revision::SecretDigests,
     /// The claim in `spec.backup.volume` does not exist, so pods must start without it.

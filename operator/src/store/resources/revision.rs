@@ -14,8 +14,6 @@ use reckon_crds::EventStore;
 use super::Inputs;
 use super::settings::ANNOTATION_LACKS_SETTINGS;
 
-pub use listed::credentials;
-
 /// The annotation of a pod with a digest of what its resource adds to a default pod.
 const ANNOTATION_POD: &str = "reckon.dev/pod";
 

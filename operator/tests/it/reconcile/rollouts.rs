@@ -157,3 +157,12 @@ async fn new_protocol_replaces_the_pods() {
     cluster.server.change(STORE, |store| store["spec"]["protocols"] = json!({ "kurrentdb": true }));
     cluster.wait_for_new_pods(&before).await;
 }
+
+#[tokio::test]
+async fn no_object_shows_the_key_of_a_digest() {
+    let cluster = Cluster::with_secrets().await;
+    let uid = cluster.server.get(SECRET).unwrap()["metadata"]["uid"].to_string();
+    let mut showing = cluster.server.paths();
+    showing.retain(|path| cluster.server.get(path).unwrap().to_string().contains(&uid));
+    assert_eq!(showing, [SECRET]);
+}

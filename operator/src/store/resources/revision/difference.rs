@@ -21,7 +21,6 @@ pub(super) fn digest(
     let leaves_for = |store: &EventStore| {
         let mut template = build(Inputs {
             store,
-            credentials: None,
             lacks_backup_claim: false,
             lacks_archive_objects: false,
             lacks_security_files: false,

@@ -17,9 +17,6 @@ use super::{ANNOTATION_RESTARTED_AT, Annotations, template_annotations};
 /// The annotation of a pod with a digest of the listed fields.
 pub(super) const ANNOTATION_SPECIFICATION: &str = "reckon.dev/specification";
 
-/// The annotation of a pod with the UID of the Secret that contains its backup credentials.
-pub(super) const ANNOTATION_CREDENTIALS: &str = "reckon.dev/credentials";
-
 /// The label that a `StatefulSet` puts on its pods.
 pub(super) const LABEL_REVISION: &str = "controller-revision-hash";
 
@@ -61,14 +58,6 @@ pub(super) fn annotate(
     }
     let specification = digest(relevant.to_string().as_bytes());
     annotations.insert(ANNOTATION_SPECIFICATION.to_owned(), specification);
-    if let Some(uid) = inputs.credentials {
-        annotations.insert(ANNOTATION_CREDENTIALS.to_owned(), uid.to_owned());
-    }
-}
-
-/// The UID of the Secret with the backup credentials of new pods.
-pub fn credentials(set: &StatefulSet) -> Option<String> {
-    template_annotations(set)?.get(ANNOTATION_CREDENTIALS).cloned()
 }
 
 /// Whether a pod of an earlier operator needs no replacement.
@@ -88,19 +77,15 @@ pub(super) fn is_current(pod: &Pod, set: &StatefulSet, store: &EventStore) -> bo
         let newest = set.status.as_ref().and_then(|status| status.update_revision.as_ref());
         return pod.labels().get(LABEL_REVISION) == newest;
     };
-    let has_same = |names: [&str; 3]| {
+    let has_same = |names: &[&str]| {
         names.iter().all(|name| pod.annotations().get(*name) == template.get(*name))
     };
     if pod.annotations().contains_key(ANNOTATION_SPECIFICATION) {
-        return has_same([
-            ANNOTATION_SPECIFICATION,
-            ANNOTATION_CREDENTIALS,
-            ANNOTATION_RESTARTED_AT,
-        ]);
+        return has_same(&[ANNOTATION_SPECIFICATION, ANNOTATION_RESTARTED_AT]);
     }
     // The first operators wrote only these.
     node_image(old) == node_image(new)
-        && has_same([ANNOTATION_CONFIGURATION, ANNOTATION_RESTART, ANNOTATION_RESTARTED_AT])
+        && has_same(&[ANNOTATION_CONFIGURATION, ANNOTATION_RESTART, ANNOTATION_RESTARTED_AT])
 }
 
 /// The restore whose Secret and claim no pod may require once the store exists. A promoted standby keeps its pods while
