@@ -25,6 +25,10 @@ pub(crate) const VOLUME_MATCHES_URL: &str = "self.url.startsWith('file:') == has
 /// parses the schedule exactly. The numbers of an interval are too short for an overflow.
 const SCHEDULE_IS_CRON: &str = "self.schedule.matches('^ *([-0-9*/,]+( +[-0-9A-Za-z*/,#?]+){4}|@(yearly|annually|monthly|weekly|daily|midnight|hourly|every +([0-9]{1,5}[smhd])+)) *$')";
 
+/// An empty field would remove the backups that it is meant to keep. `has` takes a null as absent, but the size counts it.
+const KEEP_HAS_NO_NULL: &str =
+    "dyn(self).size() == (has(self.last) ? 1 : 0) + (has(self.within) ? 1 : 0)";
+
 /// When to back up a store, where to, and which backups to keep.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
 #[serde(rename_all = "camelCase")]
@@ -121,7 +125,9 @@ fn window_default() -> Duration {
 #[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
     validation = Rule::new("has(self.last) || has(self.within)")
-        .message("backup.keep must have last, within, or both")
+        .message("backup.keep must have last, within, or both"),
+    validation = Rule::new(KEEP_HAS_NO_NULL)
+        .message("backup.keep.last or backup.keep.within is empty: set a value, or remove the field")
 )]
 pub struct Keep {
     /// Keep this many of the newest backups.
@@ -135,7 +141,7 @@ pub struct Keep {
         skip_serializing_if = "Option::is_none",
         deserialize_with = "duration::deserialize_optional"
     )]
-    #[schemars(schema_with = "schema::duration")]
+    #[schemars(schema_with = "schema::nullable_duration")]
     #[x_kube(
         validation = Rule::new(duration::at_least("1m"))
             .message("backup.keep.within must be at least 1m, such as 12h or 30d")

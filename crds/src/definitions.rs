@@ -161,6 +161,10 @@ pub struct LinkSpec {
     #[serde(default)]
     pub skip_failed: bool,
 
+    /// If true, the transform may copy encrypted data into metadata, type or tags, which no erasure covers.
+    #[serde(default)]
+    pub accept_uncovered: bool,
+
     /// If true, the link also processes the events from before its first start.
     #[serde(default)]
     pub backfill: bool,

@@ -114,6 +114,18 @@ pub fn duration(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "string", "maxLength": DURATION_LENGTH_MAX })
 }
 
+/// A duration whose null reaches the validation rules. The API server removes the null of any other field first.
+pub fn nullable_duration(generator: &mut SchemaGenerator) -> Schema {
+    let mut schema = duration(generator);
+    schema.insert("nullable".to_owned(), true.into());
+    schema
+}
+
+/// A flag whose null is refused, instead of being replaced by the default.
+pub fn strict_flag(_: &mut SchemaGenerator) -> Schema {
+    json_schema!({ "type": "boolean", "nullable": true, "enum": [true, false] })
+}
+
 /// A cron schedule. A validation rule of the field checks the format, because its message is clearer than that of a
 /// schema pattern.
 pub fn schedule(_: &mut SchemaGenerator) -> Schema {

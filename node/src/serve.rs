@@ -186,6 +186,17 @@ async fn serve(
     ended
 }
 
+/// Closes the store's folders of archives and of the continuous backup to other users.
+fn close_locations(config: &Config, store: &Store) -> anyhow::Result<()> {
+    let Some(identity) = store.identity() else { return Ok(()) };
+    let archives = open_location("archive.url", &config.archive.url, config)?;
+    let backups = open_location("backup.continuous_url", &config.backup.continuous_url, config)?;
+    for location in archives.into_iter().chain(backups) {
+        location.folder(&identity.cluster_id).close_to_other_users();
+    }
+    Ok(())
+}
+
 async fn open_node(
     config: &Config,
     memory: u64,
@@ -197,6 +208,7 @@ async fn open_node(
     let mut options = options(disk);
     exposure::protect_data(&config.node.data_dir, options.security.current().is_some())
         .context("the data folder cannot record that it is secured")?;
+    close_locations(config, &store)?;
     options.member.log.is_copy = new_place.is_some();
     let node = Node::open(options, store, upkeep).await.context("the node cannot start")?;
     check_role(&node)?;

@@ -42,6 +42,7 @@ pub struct Postgres {
 
     /// If true, the rows of deleted, truncated and scavenged events stay. Erasures still clear them.
     #[serde(default)]
+    #[schemars(schema_with = "crate::schema::strict_flag")]
     pub keep_removed: bool,
 
     /// If true, the sink continues if selected events were removed before it got them.

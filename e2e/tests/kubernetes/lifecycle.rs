@@ -12,6 +12,7 @@ use reckon_e2e::{
 
 use crate::{
     failures::wait_for_appends,
+    subscriptions::subscription,
     suite::{Fixture, READY_LIMIT, SOON, manifest},
 };
 
@@ -40,6 +41,10 @@ pub async fn invalid_specifications_are_refused_with_a_reason(fixture: Arc<Fixtu
         |peer: &str| manifest("orders", 3, &format!("  networkPolicy: {{clients: [{peer}]}}\n"));
     refused(&client("{podSelector: {matchLabels: {access: true}}}"), "must be of type string")?;
     refused(&client("{namespaceSelector: {team: shop}}"), "matchLabels: Required value")?;
+    let keep = "  backup: {url: 's3://b/p', schedule: '@daily', keep: {last: 1, within: }}\n";
+    refused(&manifest("orders", 3, keep), "backup.keep.within is empty")?;
+    let postgres = "  postgres: {urlFrom: {name: a, key: b}, schema: c, keepRemoved: }\n";
+    refused(&subscription("orders", "orders", postgres), "keepRemoved: Unsupported value")?;
     let fractions = "  hibernate: true\n  resources: {requests: {cpu: 0.5}}\n";
     let unreadable = fractions.replace("0.5", "true");
     for (name, fields, reason) in

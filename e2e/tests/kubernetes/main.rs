@@ -117,6 +117,7 @@ const TESTS: &[Test] = tests![
 /// These need the programs of an earlier release or of other projects, or do not fit into the time of `.ci/run`.
 const RELEASE_TESTS: &[Test] = tests![
     Namespace: releases::upgrade_from_earlier_release_loses_nothing,
+    Namespace: releases::open_store_of_earlier_release_keeps_serving,
     Operator: releases::operator_adopts_stores_of_earlier_release,
     Namespace: fields::fields_of_stores_take_effect_and_revert,
     Namespace: fields::fields_of_subscriptions_take_effect_and_revert,

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use anyhow::{Result, ensure};
+use reckon_api::client::{Client, Options};
 use reckon_e2e::{
     images::{Programs, VERSION, VERSION_WITHOUT_TLS},
     kubernetes::{OPERATOR_NAMESPACE, condition},
     wait::wait_until,
+    workload::read_everything,
 };
 
 use crate::{
@@ -26,6 +28,18 @@ pub async fn upgrade_from_earlier_release_loses_nothing(fixture: Arc<Fixture>) -
     }
     let image = fixture.load_image(|folder| release.node_image(folder)).await?;
     upgrade_under_load(fixture, &format!("  image: {image}\n")).await
+}
+
+/// Fails without `EARLIER_RECKON_NODE`.
+pub async fn open_store_of_earlier_release_keeps_serving(fixture: Arc<Fixture>) -> Result<()> {
+    let release = Programs::of_earlier_release()?;
+    let image = fixture.load_image(|folder| release.node_image(folder)).await?;
+    let open = "  tls: {plainText: Allowed}\n  access: {mode: Disabled}\n";
+    upgrade_under_load(Arc::clone(&fixture), &format!("  image: {image}\n{open}")).await?;
+    let endpoint = fixture.kubernetes.endpoint(&fixture.namespace, "orders").await?;
+    let anonymous = Client::new(Options::new([endpoint.address()]))?;
+    ensure!(!read_everything(&anonymous).await?.is_empty(), "the store has no events");
+    Ok(())
 }
 
 /// Needs the operator of the earlier release beside `EARLIER_RECKON_NODE`.

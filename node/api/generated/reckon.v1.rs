@@ -1060,6 +1060,10 @@ pub struct LinkDefinition {
     /// False: the link stops at such an event. True needs feature level 10.
     #[prost(bool, tag = "10")]
     pub skip_failed: bool,
+    /// Lets the transform copy values from encrypted data into metadata, type or tags, which no erasure covers.
+    /// False: such an event fails. True needs feature level 10.
+    #[prost(bool, tag = "11")]
+    pub accept_uncovered: bool,
     /// Required. System streams, whose names start with `$`, are never a source. This includes the streams of links.
     #[prost(oneof = "link_definition::Source", tags = "2, 3, 4")]
     pub source: ::core::option::Option<link_definition::Source>,
@@ -2804,7 +2808,8 @@ pub mod start_from {
 #[serde(deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Sink {
-    /// `<http://…`> or `<https://…`.>
+    /// `<http://…`> or `<https://…`.> Its password and query, and the values of `headers`, are `<hidden>` in notices, and for
+    /// callers that may neither consume nor change the subscription. An update with these forms keeps the stored values.
     #[prost(string, tag = "1")]
     pub url: ::prost::alloc::string::String,
     #[prost(enumeration = "SinkMode", tag = "2")]
@@ -4768,7 +4773,8 @@ pub struct AggregateRequest {
     /// if events are removed.
     #[prost(bool, tag = "5")]
     pub from_snapshot: bool,
-    /// With `from_snapshot`: considers only snapshots with this schema version.
+    /// With `from_snapshot`: considers only snapshots with this schema version. Absent: the latest snapshot is used only if
+    /// it has the schema version 1.
     #[prost(uint32, optional, tag = "6")]
     pub snapshot_schema_version: ::core::option::Option<u32>,
 }
@@ -10980,7 +10986,8 @@ pub struct FollowChangesRequest {
     /// That of the last processed batch. Empty: begin at `start_from` of the subscription.
     #[prost(string, tag = "2")]
     pub checkpoint: ::prost::alloc::string::String,
-    /// As in FollowRequest. UPCAST_FAILED ends the call before the atomic append that has the event.
+    /// As in FollowRequest. UPCAST_FAILED ends the call before the atomic append that has the event. A checkpoint of a call
+    /// with `upcast` implies it, so that a copy of converted events gets no stored forms.
     #[prost(bool, tag = "3")]
     pub upcast: bool,
     /// Continue if selected events were removed before the subscription held them for this reader. Otherwise the call ends
@@ -11137,6 +11144,9 @@ pub struct ReaderCheckpoint {
     /// Random, and the same in all checkpoints that follow from one empty checkpoint. 0 before version 0.2.5.
     #[prost(fixed64, tag = "11")]
     pub copy_id: u64,
+    /// The reader has requested upcasts.
+    #[prost(bool, tag = "12")]
+    pub upcast: bool,
     /// A hash of selector and partition. It is the last field, so a checkpoint that was cut off lacks it.
     #[prost(fixed64, tag = "15")]
     pub selection: u64,

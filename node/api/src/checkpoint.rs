@@ -76,6 +76,7 @@ mod tests {
                 next_epoch_us: large,
             }),
             copy_id: 1,
+            upcast: true,
             selection: 1,
         };
         let text = checkpoint.to_text();

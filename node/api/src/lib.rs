@@ -18,6 +18,7 @@ mod json;
 mod listen;
 #[doc(hidden)]
 pub mod log_levels;
+pub mod metadata_from_data;
 pub mod proxy;
 mod reason;
 mod schedule;

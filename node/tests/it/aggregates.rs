@@ -291,6 +291,24 @@ async fn fold_begins_with_latest_snapshot_within_bounds() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn snapshot_of_another_schema_version_needs_its_name() {
+    let (store, _) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    let run = |line: &str| reckon_testkit::reckon(node, &line.split(' ').collect::<Vec<_>>());
+    append(node, "a", &[ADD_ONE; 3]).await;
+    save_snapshot(node, 0, r#"{"n":7}"#).await;
+    run(r#"snapshot create a --version 1 --schema-version 2 --data {"n":200}"#);
+    let unnamed = from_snapshot(of_stream("a", None, None));
+    assert_eq!(state(node, unnamed.clone()).await, (r#"{"n":3}"#.to_owned(), 3));
+
+    run("scavenge a --before 1");
+    let answer = client(node).aggregate(unnamed.clone()).await;
+    assert_eq!(refused(answer, Reason::SnapshotNotFound, "first_version"), "1");
+    let named = v1::AggregateRequest { snapshot_schema_version: Some(2), ..unnamed };
+    assert_eq!(state(node, named).await, (r#"{"n":201}"#.to_owned(), 1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn fold_from_snapshot_never_skips_removed_events() {
     let (store, _) = one_node(&[]).await;
     let node = &store.nodes[0];

@@ -596,7 +596,8 @@ type AggregateRequest struct {
 	// removed that no such snapshot includes. A snapshot of other upcasts is ignored; one of unknown upcasts is used only
 	// if events are removed.
 	FromSnapshot bool `protobuf:"varint,5,opt,name=from_snapshot,json=fromSnapshot,proto3" json:"from_snapshot,omitempty"`
-	// With `from_snapshot`: considers only snapshots with this schema version.
+	// With `from_snapshot`: considers only snapshots with this schema version. Absent: the latest snapshot is used only if
+	// it has the schema version 1.
 	SnapshotSchemaVersion *uint32 `protobuf:"varint,6,opt,name=snapshot_schema_version,json=snapshotSchemaVersion,proto3,oneof" json:"snapshot_schema_version,omitempty"`
 	unknownFields         protoimpl.UnknownFields
 	sizeCache             protoimpl.SizeCache

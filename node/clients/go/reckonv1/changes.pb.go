@@ -25,7 +25,8 @@ type FollowChangesRequest struct {
 	Subscription *SubscriptionRef       `protobuf:"bytes,1,opt,name=subscription,proto3" json:"subscription,omitempty"`
 	// That of the last processed batch. Empty: begin at `start_from` of the subscription.
 	Checkpoint string `protobuf:"bytes,2,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
-	// As in FollowRequest. UPCAST_FAILED ends the call before the atomic append that has the event.
+	// As in FollowRequest. UPCAST_FAILED ends the call before the atomic append that has the event. A checkpoint of a call
+	// with `upcast` implies it, so that a copy of converted events gets no stored forms.
 	Upcast bool `protobuf:"varint,3,opt,name=upcast,proto3" json:"upcast,omitempty"`
 	// Continue if selected events were removed before the subscription held them for this reader. Otherwise the call ends
 	// with EVENTS_MISSING.
@@ -665,6 +666,8 @@ type ReaderCheckpoint struct {
 	LastListing *HistoryMark `protobuf:"bytes,10,opt,name=last_listing,json=lastListing,proto3" json:"last_listing,omitempty"`
 	// Random, and the same in all checkpoints that follow from one empty checkpoint. 0 before version 0.2.5.
 	CopyId uint64 `protobuf:"fixed64,11,opt,name=copy_id,json=copyId,proto3" json:"copy_id,omitempty"`
+	// The reader has requested upcasts.
+	Upcast bool `protobuf:"varint,12,opt,name=upcast,proto3" json:"upcast,omitempty"`
 	// A hash of selector and partition. It is the last field, so a checkpoint that was cut off lacks it.
 	Selection     uint64 `protobuf:"fixed64,15,opt,name=selection,proto3" json:"selection,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -776,6 +779,13 @@ func (x *ReaderCheckpoint) GetCopyId() uint64 {
 		return x.CopyId
 	}
 	return 0
+}
+
+func (x *ReaderCheckpoint) GetUpcast() bool {
+	if x != nil {
+		return x.Upcast
+	}
+	return false
 }
 
 func (x *ReaderCheckpoint) GetSelection() uint64 {
@@ -994,7 +1004,7 @@ const file_reckon_v1_changes_proto_rawDesc = "" +
 	"\x12erasure_checkpoint\x18\x06 \x01(\tH\x00R\x11erasureCheckpoint\x88\x01\x01B\x15\n" +
 	"\x13_erasure_checkpoint\".\n" +
 	"\x14ReportReaderResponse\x12\x16\n" +
-	"\x06shared\x18\x01 \x01(\bR\x06shared\"\x82\x04\n" +
+	"\x06shared\x18\x01 \x01(\bR\x06shared\"\x9a\x04\n" +
 	"\x10ReaderCheckpoint\x12#\n" +
 	"\rnext_position\x18\x01 \x01(\x04R\fnextPosition\x12\x18\n" +
 	"\ahistory\x18\x02 \x01(\x06R\ahistory\x127\n" +
@@ -1010,7 +1020,8 @@ const file_reckon_v1_changes_proto_rawDesc = "" +
 	"\berasures\x18\t \x01(\v2\x18.reckon.v1.ErasureCursorR\berasures\x129\n" +
 	"\flast_listing\x18\n" +
 	" \x01(\v2\x16.reckon.v1.HistoryMarkR\vlastListing\x12\x17\n" +
-	"\acopy_id\x18\v \x01(\x06R\x06copyId\x12\x1c\n" +
+	"\acopy_id\x18\v \x01(\x06R\x06copyId\x12\x16\n" +
+	"\x06upcast\x18\f \x01(\bR\x06upcast\x12\x1c\n" +
 	"\tselection\x18\x0f \x01(\x06R\tselection\"]\n" +
 	"\vHistoryMark\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\x04R\bposition\x12\x19\n" +

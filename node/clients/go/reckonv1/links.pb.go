@@ -99,9 +99,12 @@ type LinkDefinition struct {
 	EventsMax uint64 `protobuf:"varint,9,opt,name=events_max,json=eventsMax,proto3" json:"events_max,omitempty"`
 	// Skips and counts each event for which the filter or the transform fails, or whose derived event cannot be appended.
 	// False: the link stops at such an event. True needs feature level 10.
-	SkipFailed    bool `protobuf:"varint,10,opt,name=skip_failed,json=skipFailed,proto3" json:"skip_failed,omitempty"`
-	unknownFields protoimpl.UnknownFields
-	sizeCache     protoimpl.SizeCache
+	SkipFailed bool `protobuf:"varint,10,opt,name=skip_failed,json=skipFailed,proto3" json:"skip_failed,omitempty"`
+	// Lets the transform copy values from encrypted data into metadata, type or tags, which no erasure covers.
+	// False: such an event fails. True needs feature level 10.
+	AcceptUncovered bool `protobuf:"varint,11,opt,name=accept_uncovered,json=acceptUncovered,proto3" json:"accept_uncovered,omitempty"`
+	unknownFields   protoimpl.UnknownFields
+	sizeCache       protoimpl.SizeCache
 }
 
 func (x *LinkDefinition) Reset() {
@@ -213,6 +216,13 @@ func (x *LinkDefinition) GetEventsMax() uint64 {
 func (x *LinkDefinition) GetSkipFailed() bool {
 	if x != nil {
 		return x.SkipFailed
+	}
+	return false
+}
+
+func (x *LinkDefinition) GetAcceptUncovered() bool {
+	if x != nil {
+		return x.AcceptUncovered
 	}
 	return false
 }
@@ -1323,7 +1333,7 @@ var File_reckon_v1_links_proto protoreflect.FileDescriptor
 
 const file_reckon_v1_links_proto_rawDesc = "" +
 	"\n" +
-	"\x15reckon/v1/links.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\xad\x02\n" +
+	"\x15reckon/v1/links.proto\x12\treckon.v1\x1a\x15reckon/v1/event.proto\x1a\x16reckon/v1/rights.proto\"\xd8\x02\n" +
 	"\x0eLinkDefinition\x12\x12\n" +
 	"\x04name\x18\x01 \x01(\tR\x04name\x12\x1d\n" +
 	"\tstream_id\x18\x02 \x01(\tH\x00R\bstreamId\x12\x1a\n" +
@@ -1338,7 +1348,8 @@ const file_reckon_v1_links_proto_rawDesc = "" +
 	"events_max\x18\t \x01(\x04R\teventsMax\x12\x1f\n" +
 	"\vskip_failed\x18\n" +
 	" \x01(\bR\n" +
-	"skipFailedB\b\n" +
+	"skipFailed\x12)\n" +
+	"\x10accept_uncovered\x18\v \x01(\bR\x0facceptUncoveredB\b\n" +
 	"\x06source\"\x9e\x04\n" +
 	"\x04Link\x129\n" +
 	"\n" +

@@ -4,8 +4,10 @@
 //! recorded for a later retry. If the triggers read the old data, the rows keep it for that retry.
 
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
 use std::time::Duration;
 
+use reckon_api::metadata_from_data;
 use tokio::time::{Instant, sleep};
 use tokio_postgres::Error;
 use tokio_postgres::types::Type;
@@ -20,7 +22,17 @@ use crate::limits::{
 };
 use crate::problem::Problem;
 
-pub const CLEAR: &str = "data = NULL, data_bytes = NULL, erased = true";
+/// Whether a row has metadata that an erasure leaves. Its quotes also work within the texts of a function.
+pub static KEEPS_METADATA: LazyLock<String> = LazyLock::new(|| {
+    format!("metadata_content_type <> $type${}$type$", metadata_from_data::CONTENT_TYPE)
+});
+pub static CLEAR: LazyLock<String> = LazyLock::new(|| {
+    let keeps = &*KEEPS_METADATA;
+    format!(
+        "data = NULL, data_bytes = NULL, erased = true, metadata = CASE WHEN {keeps} THEN metadata END,
+         metadata_bytes = CASE WHEN {keeps} THEN metadata_bytes END"
+    )
+});
 pub const IS_READABLE: &str = "(NOT erased OR data IS NOT NULL OR data_bytes IS NOT NULL)";
 
 /// Rows that were deleted earlier may have had the key.
@@ -225,7 +237,8 @@ async fn clear(
     database.for_keys(&slices, key_ids).await?;
     // The subquery hides the number of rows. Otherwise a medium table would be scanned for each slice.
     let update = format!(
-        "UPDATE {schema}.events SET {CLEAR} WHERE position = ANY((SELECT $1)::bigint[]) AND NOT erased"
+        "UPDATE {schema}.events SET {} WHERE position = ANY((SELECT $1)::bigint[]) AND NOT erased",
+        *CLEAR
     );
     // By position, because a trigger may change `key_id`.
     let verify = format!(
@@ -268,7 +281,7 @@ async fn clear_by_force(database: &Database, failures: Vec<Failure>) -> Result<(
     let key_ids: Vec<String> = failures.iter().flat_map(|it| &it.key_ids).cloned().collect();
     record_failures(database, failures, false).await?;
     let update = async |keys: &[String], _: &TimeBudget| {
-        update_without_triggers(database, CLEAR, keys).await?;
+        update_without_triggers(database, &CLEAR, keys).await?;
         Ok(find_readable(database, keys).await?.is_empty())
     };
     record_failures(database, attempt_by_halves(database, &key_ids, update).await?, true).await

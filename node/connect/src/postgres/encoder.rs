@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use bytes::{Buf as _, BufMut as _, BytesMut};
 use reckon_api::text::is_json;
-use reckon_api::v1;
+use reckon_api::{metadata_from_data, v1};
 use tokio_postgres::types::{IsNull, ToSql, Type, to_sql_checked};
 use uuid::Uuid;
 
@@ -53,7 +53,10 @@ impl Encoder {
         self.put_texts(&event.tags);
         let data = self
             .put_content(if event.erased { &[] } else { &event.data }, &event.data_content_type);
-        let metadata = self.put_content(&event.metadata, &event.metadata_content_type);
+        let is_metadata_erased =
+            event.erased && event.metadata_content_type == metadata_from_data::CONTENT_TYPE;
+        let metadata = if is_metadata_erased { &[][..] } else { &event.metadata };
+        let metadata = self.put_content(metadata, &event.metadata_content_type);
         for text in [&event.causation_id, &event.correlation_id, &event.actor_id] {
             self.put_text(text.as_deref());
         }

@@ -3,7 +3,7 @@
 use tokio_postgres::Error;
 use uuid::Uuid;
 
-use super::clearing::{CLEAR, IS_READABLE};
+use super::clearing::{CLEAR, IS_READABLE, KEEPS_METADATA};
 use super::database::Database;
 use super::encoder::COLUMNS;
 use super::errors::REFUSAL;
@@ -40,7 +40,8 @@ impl Database {
             .replace("{is_filled}", IS_FILLED)
             .replace("{written_table}", WRITTEN_TABLE)
             .replace("{refusal}", REFUSAL)
-            .replace("{clear}", CLEAR)
+            .replace("{clear}", &CLEAR)
+            .replace("{keeps_metadata}", &KEEPS_METADATA)
             .replace("{is_readable}", IS_READABLE)
             .replace("{switch_lock_ms}", &SWITCH_LOCK_TIME_MAX.as_millis().to_string())
             .replace("{next}", &format!("reckon_next_{hash:016x}"))
@@ -59,7 +60,11 @@ fn replay_column(column: &str) -> &str {
         }
         "data_bytes" => "CASE WHEN NOT reckon.is_gone THEN data_bytes END",
         "metadata" => {
-            "coalesce(metadata, {work}.reckon_repair(metadata_bytes, metadata_content_type))"
+            "CASE WHEN NOT reckon.is_gone OR {keeps_metadata}
+             THEN coalesce(metadata, {work}.reckon_repair(metadata_bytes, metadata_content_type)) END"
+        }
+        "metadata_bytes" => {
+            "CASE WHEN NOT reckon.is_gone OR {keeps_metadata} THEN metadata_bytes END"
         }
         other => other,
     }

@@ -32,6 +32,13 @@ impl DataKey {
         buf
     }
 
+    /// Reverts [`Self::encrypt`]; `None` if the bytes were not encrypted with this key and id.
+    pub fn decrypt(&self, event_id: Uuid, encrypted: &[u8]) -> Option<Vec<u8>> {
+        let mut plain = Vec::with_capacity(encrypted.len());
+        self.cipher.decrypt(event_id.as_bytes(), encrypted, &mut plain)?;
+        Some(plain)
+    }
+
     /// Encrypts the plain events of a record. Events that have a key id stay unchanged.
     pub fn encrypt_record(&self, record: &RecordView) -> RecordView {
         let events = record.events_len();

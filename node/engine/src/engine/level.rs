@@ -76,6 +76,8 @@ impl FeatureLevel {
     pub const DATED_NOTICES: Self = Self::EXACT_TRACES;
     /// An append can expect a history.
     pub const NUMBERED_HISTORIES: Self = Self::EXACT_TRACES;
+    /// The keys of parked events are encrypted if they come from encrypted data. Earlier leaders could not hold them.
+    pub const PROTECTED_KEYS: Self = Self::EXACT_TRACES;
     /// The highest level that this program supports.
     pub const NEWEST: Self = Self::EXACT_TRACES;
 

@@ -141,6 +141,11 @@ impl RecordedEvent {
         }
     }
 
+    /// Whether the event was read with its data, and is erased now. Texts that were derived from it must not be sent.
+    pub fn has_lost_data(&self) -> bool {
+        self.is_erased() && self.record.key_id(self.span) != Some(KeyId::ERASED)
+    }
+
     /// The key id of the stored event; `None` if it is stored plain.
     #[inline]
     pub fn key_id(&self) -> Option<KeyId> {

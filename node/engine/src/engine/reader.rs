@@ -128,6 +128,11 @@ impl StateReader {
         self.engine.read().next_position()
     }
 
+    /// The feature level that is in force.
+    pub fn level(&self) -> super::FeatureLevel {
+        self.engine.read().level()
+    }
+
     /// Like [`Self::next_position`], for a read [without waiting](crate::storage::without_waiting).
     pub fn try_next_position(&self) -> Result<u64, ReadError> {
         Ok(self.lock()?.next_position())

@@ -184,6 +184,15 @@ pub fn with_succession_of(
     Ok(state.encode())
 }
 
+/// Records where the source of a promoted standby has its backups, so that erasures reach their keys.
+pub fn with_location_of_source(state: &[u8], url: &str) -> Result<Bytes, CorruptState> {
+    let mut state = SmallState::decode(state)?;
+    if state.succession.is_some() {
+        state.keys.inherit_location(url);
+    }
+    Ok(state.encode())
+}
+
 /// When the state of a checkpoint was sealed, in microseconds since 1970 UTC. Does not decode the rest.
 pub fn time_of_state(state: &[u8]) -> Result<u64, CorruptState> {
     let mut reader = Reader::new(state);

@@ -20,6 +20,11 @@ impl KeyExpression {
         }
     }
 
+    /// Whether a key may depend on the data of its event.
+    pub fn reads_data(&self) -> bool {
+        self.0.reads_data()
+    }
+
     /// The key of an event: the string that the expression returns, or its int or bool as text. If it returns another
     /// type or an empty string, fails, or costs too much, the key is the stream id. So every event has a key that
     /// depends only on the event. Keys longer than [`limits::DELIVERY_KEY_BYTES_MAX`] are truncated.

@@ -94,6 +94,11 @@ impl Definition {
         self.group.is_some_and(GroupSettings::reads_targets)
     }
 
+    /// Whether the keys of events may contain their data.
+    pub fn has_keys_from_data(&self) -> bool {
+        self.key.as_ref().is_some_and(KeyExpression::reads_data)
+    }
+
     /// A new event with its key. Events with the same key are delivered in order.
     pub fn to_offer(
         &self,

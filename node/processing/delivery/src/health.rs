@@ -175,9 +175,7 @@ pub fn health(
         ),
         (true, 0) => "no consumer is connected".to_owned(),
         (_, 1..) if let Some(outage) = running.outage.as_ref().filter(|_| lag.events > 0) => {
-            // The rest can be an answer that quotes the event, and logs have this reason.
-            let cause = outage.split_once(": ").map_or(outage.as_str(), |(cause, _)| cause);
-            format!("the service is unavailable: {cause}")
+            format!("the service is unavailable: {outage}")
         }
         (true, _) if let Some(failing) = &running.failing => {
             format!(

@@ -12,6 +12,7 @@ pub mod health;
 pub mod interests;
 pub mod links;
 pub mod monitor;
+pub mod protected;
 mod readers;
 mod recorder;
 pub mod removals;

@@ -1,5 +1,7 @@
 //! Finds the data of streams that a rule does not encrypt, or that an erasure leaves readable: in events, snapshots,
-//! archives, links, and streams into which an archive was restored.
+//! archives, links, the texts of parked events, and streams into which an archive was restored.
+
+mod parked;
 
 use std::collections::BTreeSet;
 use std::ops::ControlFlow;
@@ -94,6 +96,7 @@ impl<'a> Search<'a> {
         if !self.sources.is_empty() {
             self.examine_links().await;
         }
+        self.examine_journals(Arc::new(targets)).await;
         self.found
     }
 

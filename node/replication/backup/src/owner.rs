@@ -53,10 +53,15 @@ impl Folder {
     pub async fn claim(&self, own: Option<Incarnation>) -> Result<u64, BackupError> {
         self.check_not_tidied().await?;
         self.create(&self.owner_path(), self.encode_owner(own, 0)).await?;
-        if let Some(folder) = &self.local {
+        self.close_to_other_users();
+        Ok(self.generation_for(own).await?.unwrap_or_default())
+    }
+
+    /// Has an effect only on an existing folder of this machine. Blocks.
+    pub fn close_to_other_users(&self) {
+        if let Some(folder) = self.local.as_ref().filter(|it| it.exists()) {
             reckon_base::private_folder::close(folder);
         }
-        Ok(self.generation_for(own).await?.unwrap_or_default())
     }
 
     /// The generation of the folder; `None` if it has no owner. Fails unless this incarnation may change the folder.

@@ -13,12 +13,15 @@ use reckon_delivery::links::linker::Linker;
 use reckon_delivery::source::Start;
 use reckon_engine::engine::links::{LinkCommand, LinkOutcome, LinkRefusal, LinkState, link_stream};
 use reckon_engine::engine::{Command, FeatureLevel, Outcome, StreamState};
+use reckon_raft::Member;
 use reckon_requests::admission::{Admission, read_state};
 use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::in_flight::InFlight;
 use reckon_requests::leading::{Leading, Router};
 use reckon_requests::pipeline::Pipeline;
+use reckon_requests::wire::LinkHalt;
 use reckon_requests::{leader_handlers, outcome_or_status, serve, wire};
+use tokio::time::Instant;
 use tonic::Status;
 
 use crate::gaps::{Gap, link_gaps, subscription_gaps};
@@ -74,11 +77,28 @@ impl LinksService {
         }
     }
 
-    /// Asks the leader for the position of the source event at which a link has stopped.
-    pub async fn find_failed_position(&self, name: &str) -> Result<Option<u64>, Status> {
-        let answer =
-            self.get(tonic::Request::new(v1::GetLinkRequest { name: name.to_owned() })).await?;
-        Ok(answer.link.and_then(|link| link.failed_position))
+    /// Refuses an aggregation over the stream of a link that has stopped or failed before the end of its source.
+    pub async fn check_progress(
+        &self,
+        member: &Member,
+        name: &str,
+        link: &Arc<LinkState>,
+        deadline: Instant,
+    ) -> Result<(), Status> {
+        let counted = Arc::clone(link);
+        let lag = read_state(member, deadline, move |reader| Lag::count(reader, &counted)).await?;
+        let Some(position) = link.next_position.filter(|_| lag.events > 0) else { return Ok(()) };
+        if !link.running {
+            return Err(wire::aggregate_of_halted_link(name, LinkHalt::Stopped, position));
+        }
+        // Only the leader knows of a failure.
+        let request = tonic::Request::new(v1::GetLinkRequest { name: name.to_owned() });
+        let described = self.get(request).await?.link.unwrap_or_default();
+        if described.status() == v1::LinkStatus::Error {
+            let position = described.failed_position.unwrap_or(position);
+            return Err(wire::aggregate_of_halted_link(name, LinkHalt::Failed, position));
+        }
+        Ok(())
     }
 
     async fn create_here(
@@ -89,7 +109,7 @@ impl LinksService {
         leading.require_level(FeatureLevel::DATA)?;
         let v1::CreateLinkRequest { definition, start, accept_incomplete } = request;
         let definition = definition.unwrap_or_default();
-        if definition.skip_failed {
+        if definition.skip_failed || definition.accept_uncovered {
             leading.require_level(FeatureLevel::LINK_UPDATES)?;
         }
         let slot = self.creations.enter()?;

@@ -104,6 +104,12 @@ pub fn outdated_snapshot(stream_id: &str, first_version: u64, notice: &str) -> S
     lacks_snapshot(stream_id, first_version, &cause)
 }
 
+/// The same refusal, if the request does not name the schema version of the snapshot.
+pub fn unnamed_snapshot_version(stream_id: &str, first_version: u64, notice: &str) -> Status {
+    let cause = format!("{notice}; name that version if the state has the form of the events");
+    lacks_snapshot(stream_id, first_version, &cause)
+}
+
 fn lacks_snapshot(stream_id: &str, first_version: u64, cause: &str) -> Status {
     Reason::SnapshotNotFound.status(
         format!(
@@ -197,11 +203,22 @@ pub fn aggregate_of_failed_filter(failures: v1::FilterFailures) -> Status {
     )
 }
 
-/// The refusal of an aggregation over the stream of a link that has stopped at a source event.
-pub fn aggregate_of_failed_link(name: &str, position: u64) -> Status {
+/// Why a link derives no further events.
+#[derive(Debug, Clone, Copy)]
+pub enum LinkHalt {
+    Stopped,
+    Failed,
+}
+
+/// The refusal of an aggregation over the stream of a link that has not passed a position.
+pub fn aggregate_of_halted_link(name: &str, halt: LinkHalt, position: u64) -> Status {
+    let (state, remedy) = match halt {
+        LinkHalt::Stopped => ("is stopped", "start"),
+        LinkHalt::Failed => ("has failed", "correct"),
+    };
     Reason::EventsMissing.status(
         format!(
-            "the link {name:?} has failed at position {position}, and has derived no later event; correct the link, or \
+            "the link {name:?} {state} at position {position}, and has derived no later event; {remedy} the link, or \
              set `accept_incomplete` to aggregate only the derived events"
         ),
         [("link", name.to_owned()), ("position", position.to_string())],

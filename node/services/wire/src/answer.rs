@@ -2,16 +2,17 @@
 
 use bytes::Bytes;
 use prost::Message as _;
-use reckon_api::{Reason, v1};
+use reckon_api::{Reason, metadata_from_data, v1};
 use reckon_engine::engine::{
-    Appended, Defined, DefinitionChange, DefinitionNotice, Notice, RecordedEvent, SnapshotChange,
-    SnapshotNotice, StreamChange, StreamNotice, StreamPage, StreamState, StreamStatus,
-    StreamSummary, SubscriptionNotice,
+    Appended, Defined, DefinitionChange, DefinitionNotice, Notice, RecordedEvent,
+    SUBSCRIPTIONS_STREAM, SnapshotChange, SnapshotNotice, StreamChange, StreamNotice, StreamPage,
+    StreamState, StreamStatus, StreamSummary, SubscriptionNotice,
 };
 use tonic::Status;
 use uuid::Uuid;
 
 use super::schema::enforcement_number;
+use super::{encode_definition, hide_sink_secrets};
 
 /// Converts the result of an append. For a retry this is the first result.
 pub fn append_response(request: v1::AppendRequest, appended: &Appended) -> v1::AppendResponse {
@@ -42,15 +43,24 @@ pub fn event(recorded: &RecordedEvent) -> v1::Event {
     let event = recorded.event();
     let shared = |part: &[u8]| recorded.record().bytes().slice_ref(part);
     let erased = recorded.is_erased();
+    let data = if erased {
+        Bytes::new()
+    } else if recorded.is_system() && recorded.stream_id() == SUBSCRIPTIONS_STREAM {
+        public_definition(event.data).map_or_default(|it| encode_definition(&it))
+    } else {
+        shared(event.data)
+    };
+    let is_metadata_erased =
+        erased && event.metadata_content_type == metadata_from_data::CONTENT_TYPE;
     v1::Event {
         event_id: event.event_id.hyphenated().encode_lower(&mut Uuid::encode_buffer()).to_owned(),
         stream_id: recorded.stream_id().to_owned(),
         version: recorded.version,
         position: recorded.position,
         event_type: event.event_type.to_owned(),
-        data: if erased { Bytes::new() } else { shared(event.data) },
+        data,
         data_content_type: event.data_content_type.to_owned(),
-        metadata: shared(event.metadata),
+        metadata: if is_metadata_erased { Bytes::new() } else { shared(event.metadata) },
         metadata_content_type: event.metadata_content_type.to_owned(),
         tags: event.tags.iter().map(str::to_owned).collect(),
         causation_id: event.causation_id.map(str::to_owned),
@@ -133,10 +143,17 @@ fn subscription_notice(notice: &SubscriptionNotice) -> v1::Notice {
         epoch_us: notice.epoch_us,
         feature: v1::Feature::Subscriptions.into(),
         change: definition_change(notice.change).into(),
-        // This service encoded the definition that the engine stores, so decoding cannot fail.
-        subscription: super::decode_definition(&notice.definition).ok(),
+        subscription: public_definition(&notice.definition),
         ..v1::Notice::default()
     }
+}
+
+/// The definition in a notice, whose readers need no right on its subscription.
+fn public_definition(stored: &[u8]) -> Option<v1::SubscriptionDefinition> {
+    // This service encoded the definition that the engine stores, so decoding cannot fail.
+    let mut definition = v1::SubscriptionDefinition::decode(stored).ok()?;
+    hide_sink_secrets(&mut definition);
+    Some(definition)
 }
 
 fn definition_notice(notice: DefinitionNotice) -> v1::Notice {

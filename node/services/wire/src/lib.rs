@@ -18,6 +18,7 @@ mod retention;
 mod scavenge;
 pub mod schema;
 mod selector;
+mod sink_secrets;
 mod snapshot;
 mod subscription;
 #[cfg(test)]
@@ -25,10 +26,10 @@ mod tests;
 mod upcast;
 
 pub use aggregate::{
-    aggregate_incomplete, aggregate_of_erased, aggregate_of_failed_filter,
-    aggregate_of_failed_link, check_fold_from_snapshot, empty_sum_field, event_reference,
+    LinkHalt, aggregate_incomplete, aggregate_of_erased, aggregate_of_failed_filter,
+    aggregate_of_halted_link, check_fold_from_snapshot, empty_sum_field, event_reference,
     events_removed, invalid_initial_state, no_source, not_aggregatable, outdated_snapshot,
-    removed_without_snapshot, snapshot_not_aggregatable,
+    removed_without_snapshot, snapshot_not_aggregatable, unnamed_snapshot_version,
 };
 pub use answer::{append_response, event, list_response, notice, outcome_mismatch, stream_info};
 pub use append::{Dialect, append_command, attempt, batch_trace, condition_in_doubt, no_append};
@@ -70,6 +71,7 @@ pub use scavenge::{
     scavenge_response,
 };
 pub use selector::{key_refused, selector_refused};
+pub use sink_secrets::{hide_sink_secrets, restore_sink_secrets};
 pub use snapshot::{
     check_revisions_of, delete_snapshots_command, no_snapshot, snapshot, snapshot_at,
     snapshot_info, snapshot_of_erased_events, snapshot_page_size, snapshot_page_token,

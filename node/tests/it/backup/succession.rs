@@ -147,13 +147,18 @@ async fn erasure_reaches_backups_of_the_predecessor() {
     let (old, new) = (&source.nodes[0], &standby.nodes[0]);
     let old_id = old.status().await.expect("a status").cluster_id;
     reckon(old, &["key", "encrypt", "--prefix", "user-"]);
-    for stream in ["user-1", "user-2"] {
+    for stream in ["user-1", "user-2", "user-3"] {
         append_and_upload(old, stream).await;
     }
     switch_to(&standby).await;
-    back_up(new, &url).await.expect("a backup");
     reckon(new, &["erase", "--stream", "user-1", "--yes"]);
+    assert_erased_in_backup(&url, &old_id, &["user-1"], "user-2").await;
+    back_up(new, &url).await.expect("a backup");
+    reckon(new, &["erase", "--stream", "user-2", "--yes"]);
+    assert_erased_in_backup(&url, &old_id, &["user-1", "user-2"], "user-3").await;
+}
 
+async fn assert_erased_in_backup(url: &str, old_id: &str, erased: &[&str], kept: &str) {
     let mut restored = prepare(1, "");
     let node = &mut restored.nodes[0];
     node.set("formation.mode=operator");
@@ -163,8 +168,10 @@ async fn erasure_reaches_backups_of_the_predecessor() {
         "restore --from {url} --from-cluster-id {old_id} --cluster-id third --activate --accept-incomplete"
     );
     reckon(node, &restore.split(' ').collect::<Vec<_>>());
-    assert!(reckon(node, &["read", "user-1"]).contains("(erased)"));
-    assert!(!reckon(node, &["read", "user-2"]).contains("(erased)"));
+    for stream in erased {
+        assert!(reckon(node, &["read", stream]).contains("(erased)"), "{stream}");
+    }
+    assert!(!reckon(node, &["read", kept]).contains("(erased)"));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

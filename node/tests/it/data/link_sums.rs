@@ -20,12 +20,18 @@ async fn every_member_refuses_sum_of_failed_link() {
             node,
             &[
                 (SUM, "error: has failed at position"),
+                ("aggregate --prefix $link: --include-system --sum total", "error: has failed"),
+                ("aggregate --prefix a --include-system --sum total", ""),
                 (&format!("{SUM} --to 0"), ""),
                 (&format!("{SUM} --accept-incomplete"), ""),
             ],
         );
     }
+    reckon(leader, &["link", "stop", "large"]);
+    check_commands(leader, &[(SUM, "error: is stopped at position")]);
     reckon(leader, &["link", "update", "large", "--skip-failed"]);
+    reckon(leader, &["link", "start", "large"]);
     reckon(leader, &["link", "wait", "large"]);
+    reckon(leader, &["link", "stop", "large"]);
     assert_eq!(reckon(leader, &SUM.split(' ').collect::<Vec<_>>()), "500\n");
 }

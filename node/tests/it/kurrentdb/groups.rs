@@ -1,9 +1,10 @@
 //! Persistent subscriptions over links and `$all`, their updates, and their descriptions.
 
 use reckon_kurrentdb_api::{self as api, groups};
+use reckon_testkit::{Store, eventually, reckon};
 
-use super::caller::{ANY, event, events, group, next};
-use super::one_node;
+use super::caller::{ANY, Caller, event, events, group, next};
+use super::{ENABLED, one_node};
 
 #[tokio::test]
 async fn links_are_pinned_by_their_targets() {
@@ -78,4 +79,38 @@ async fn group_with_long_name_is_described_and_updated() {
     assert_eq!((&*info.last_known, info.connections[0].available_slots), ("1", 3));
     caller.groups().update(request).await.unwrap();
     assert_eq!(next(&mut answers, 1).await, "persistent-subscription-dropped");
+}
+
+#[tokio::test]
+async fn reason_that_may_quote_another_event_is_dropped() {
+    let store = Store::start_with_master_key(1, &[ENABLED]);
+    let node = &store.nodes[store.at_newest_level().await];
+    reckon(node, &["key", "encrypt", "--prefix", "user-"]);
+    let caller = Caller::of(node);
+    for (stream, parked, is_kept) in [
+        ("user-1", events(1), true),
+        ("user-2", events(2), false),
+        ("plain", events(2), true),
+        ("picks", vec![event(api::LINK_TYPE, "0@user-1")], false),
+    ] {
+        let settings = groups::Settings { resolve_links: true, ..Default::default() };
+        caller.groups().create(group(stream, settings)).await.unwrap();
+        let ids: Vec<_> = parked.iter().filter_map(|it| it.id.clone()).collect();
+        caller.append(stream, ANY, parked).await;
+        let (requests, mut answers) = caller.consume(stream, 9).await.unwrap();
+        next(&mut answers, 1 + ids.len()).await;
+        let action = groups::Action::Park.into();
+        let nack = groups::Settlement { ids, action, reason: "Lovelace".to_owned() };
+        let content = Some(groups::consume_request::Content::Nack(nack));
+        requests.unbounded_send(groups::ConsumeRequest { content }).unwrap();
+
+        let name = reckon(node, &["subscription", "list"]);
+        let name = name.split_whitespace().find(|it| it.starts_with(stream)).unwrap();
+        let listed = eventually("the events are parked", || async {
+            let listed = reckon(node, &["subscription", "parked", name, "--output", "json"]);
+            Some(listed).filter(|it| !it.is_empty())
+        })
+        .await;
+        assert_eq!(listed.contains("Lovelace"), is_kept, "{listed}");
+    }
 }

@@ -290,3 +290,18 @@ async fn rebuild_mends_stopped_sink_of_first_version() {
     assert_eq!(database.query(repaired).await, expected);
     assert_eq!(database.query("SELECT to_regclass('model.obsolete')").await, "");
 }
+
+#[tokio::test]
+async fn published_tables_are_not_rebuilt() {
+    let Some(fixture) = start_filled("").await else { return };
+    fixture.database.query("CREATE PUBLICATION reports FOR TABLE model.totals").await;
+    let published = totals(100, "NULL") + "ALTER PUBLICATION reports ADD TABLE totals";
+    fixture.write("setup.sql", &published);
+    assert_fails(fixture.catch_up(REBUILD).await, &["RebuildFailed", "publication reports"]);
+    assert_eq!(fixture.database.query(TOTALS).await, "order-1=1 user-1=1");
+    assert_eq!(fixture.database.query(SCHEMAS).await, "0");
+
+    fixture.database.query("ALTER PUBLICATION reports DROP TABLE model.totals").await;
+    fixture.catch_up(REBUILD).await.unwrap();
+    assert_eq!(fixture.database.query(TOTALS).await, "order-1=100 user-1=100");
+}

@@ -111,4 +111,8 @@ async fn failed_upcast_stops_the_sink_until_corrected() {
     );
     fixture.catch_up("all --upcast").await.unwrap();
     assert_eq!(fixture.database.query(AMOUNTS).await, "300");
+
+    fixture.reckon(r#"append c --type Paid --data {"euros":4}"#);
+    fixture.catch_up("all").await.unwrap();
+    assert_eq!(fixture.database.query(AMOUNTS).await, "700", "the table keeps its upcasts");
 }

@@ -1,6 +1,6 @@
 //! Trace contexts, the export by OTLP, the log level, and the queries of the chart.
 
-mod collector;
+pub mod collector;
 mod prometheus;
 
 use std::process::Stdio;

@@ -118,5 +118,6 @@ pub fn convert_link(spec: &LinkSpec) -> v1::LinkDefinition {
         age_ms_max: spec.max_age.map_or(0, milliseconds),
         events_max: spec.max_events.map_or(0, i64::unsigned_abs),
         skip_failed: spec.skip_failed,
+        accept_uncovered: spec.accept_uncovered,
     }
 }

@@ -278,7 +278,8 @@ impl Planner<'_> {
     }
 
     fn plan_new_link(&mut self, spec: &LinkSpec) {
-        if !spec.skip_failed || self.require_link_updates(&spec.name) {
+        let has_new_option = spec.skip_failed || spec.accept_uncovered;
+        if !has_new_option || self.require_link_updates(&spec.name) {
             self.request(Change::CreateLink {
                 definition: convert_link(spec),
                 start: !spec.suspend,

@@ -25,7 +25,7 @@ pub const FEATURE_LEVEL_OF_INCREMENTS: u32 = 8;
 /// The feature level of the versions that give the source of a restore its own variables.
 pub const FEATURE_LEVEL_OF_RESTORE_VARIABLES: u32 = 9;
 
-/// The feature level of updates of links, and of `skipFailed`.
+/// The feature level of updates of links, and of `skipFailed` and `acceptUncovered`.
 pub const FEATURE_LEVEL_OF_LINK_UPDATES: u32 = 10;
 
 /// The level of the first nodes that need `security.insecure` to start without security files.

@@ -159,6 +159,7 @@ stores:
       links[].pattern: {set: "carts-*", also: *link, effect: "carts-*"}
       links[].filter: {set: "event.data.total > 77", also: *link, effect: "total > 77", wrong: ""}
       links[].transform: {set: "{'sum': 77}", also: *link, effect: "sum", wrong: ""}
+      links[].acceptUncovered: {set: true, also: *link, effect: "accept_uncovered: true"}
       links[].skipFailed: {set: true, also: *link, effect: "skip_failed: true"}
       links[].acceptIncomplete: {set: true, also: *link, checked_by: new_link_accepts_incomplete_only_if_specified}
       links[].backfill: {set: true, also: *link, effect: "backfill: true"}

@@ -110,6 +110,9 @@ struct Create {
     /// Skip and count the events that fail, instead of stopping at them.
     #[arg(long)]
     skip_failed: bool,
+    /// Let the transform copy encrypted data into metadata, type or tags, which no erasure covers.
+    #[arg(long, requires = "transform")]
+    accept_uncovered: bool,
     /// Also process the events that were stored before the first start.
     #[arg(long)]
     backfill: bool,
@@ -216,6 +219,7 @@ impl Create {
                 .map_err(Failure::usage)?,
             events_max: self.max_events.unwrap_or_default(),
             skip_failed: self.skip_failed,
+            accept_uncovered: self.accept_uncovered,
         };
         Ok(v1::CreateLinkRequest {
             definition: Some(definition),

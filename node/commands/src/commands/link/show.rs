@@ -77,6 +77,7 @@ fn fields(link: &v1::Link) -> Fields {
         ("transform", text(&definition.transform)),
         ("backfill", json!(definition.backfill)),
         ("skip_failed", json!(definition.skip_failed)),
+        ("accept_uncovered", json!(definition.accept_uncovered)),
         ("max_age", json!(duration(definition.age_ms_max))),
         ("max_events", number(definition.events_max)),
         ("link_stream", json!(link.link_stream)),

@@ -25,6 +25,9 @@ pub struct Update {
     /// Skip and count the events that fail, instead of stopping at them.
     #[arg(long, group = "change")]
     skip_failed: bool,
+    /// Let the transform copy encrypted data into metadata, type or tags, which no erasure covers.
+    #[arg(long, group = "change")]
+    accept_uncovered: bool,
     /// Remove derived events that are older than this, such as 12h or 30d.
     #[arg(long, group = "change", value_name = "TIME")]
     max_age: Option<String>,
@@ -42,6 +45,7 @@ enum Part {
     Filter,
     Transform,
     SkipFailed,
+    AcceptUncovered,
     MaxAge,
     MaxEvents,
 }
@@ -62,6 +66,7 @@ impl Update {
                 Part::Filter => definition.filter.clear(),
                 Part::Transform => definition.transform.clear(),
                 Part::SkipFailed => definition.skip_failed = false,
+                Part::AcceptUncovered => definition.accept_uncovered = false,
                 Part::MaxAge => definition.age_ms_max = 0,
                 Part::MaxEvents => definition.events_max = 0,
             }
@@ -73,6 +78,7 @@ impl Update {
             filter: self.filter.unwrap_or(definition.filter),
             transform: self.transform.unwrap_or(definition.transform),
             skip_failed: self.skip_failed || definition.skip_failed,
+            accept_uncovered: self.accept_uncovered || definition.accept_uncovered,
             events_max: self.max_events.unwrap_or(definition.events_max),
             ..definition
         })

@@ -9,7 +9,7 @@ use reckon_api::client::Settlement;
 use reckon_api::v1;
 use tokio::sync::{Semaphore, mpsc, oneshot};
 
-use super::request::Requests;
+use super::request::{Requests, loggable};
 
 /// A waiting event, and the channel for its settlement.
 type Waiting = (v1::Delivery, oneshot::Sender<Settlement>);
@@ -107,12 +107,15 @@ fn log_settlement(delivery: &v1::Delivery, settlement: &Settlement) {
     let attempt = delivery.attempt;
     match settlement {
         Settlement::Retry { reason, after } => {
+            let reason = loggable(reason, delivery);
             tracing::warn!(position, stream, attempt, reason, ?after, "the event will be retried");
         }
         Settlement::Unavailable { reason, after, .. } => {
+            let reason = loggable(reason, delivery);
             tracing::warn!(position, stream, attempt, reason, ?after, "the service is unavailable");
         }
         Settlement::Park { reason } => {
+            let reason = loggable(reason, delivery);
             tracing::error!(position, stream, attempt, reason, "the event was parked");
         }
         Settlement::Ack | Settlement::Skip => {

@@ -137,14 +137,20 @@ impl Requests {
         let (mut headers, body) = self.target.mode.write(&events);
         let span = span::begin(deliveries, &mut headers);
         headers.extend(self.target.headers.clone());
-        let settlement = self.post(headers, body, events.len()).await;
+        let settlement = self.post(headers, body, deliveries).await;
         if let Some(span) = span {
             span::end(span, settlement.as_ref());
         }
         settlement
     }
 
-    async fn post(&self, headers: HeaderMap, body: Bytes, events: usize) -> Option<Settlement> {
+    async fn post(
+        &self,
+        headers: HeaderMap,
+        body: Bytes,
+        deliveries: &[v1::Delivery],
+    ) -> Option<Settlement> {
+        let is_secret = deliveries.iter().any(is_encrypted);
         let mut request = Request::new(Full::new(body));
         *request.method_mut() = Method::POST;
         *request.uri_mut() = self.uri.clone();
@@ -171,8 +177,13 @@ impl Requests {
         let (class, settlement) = match tokio::time::timeout(self.target.timeout, answer).await {
             Ok(Ok((StatusCode::GONE, _, answer))) => {
                 self.metrics.failed(Class::Refused);
-                self.gone.send_replace(Some(status_text(StatusCode::GONE, &answer)));
+                let answer = if is_secret { "" } else { &answer };
+                self.gone.send_replace(Some(status_text(StatusCode::GONE, answer)));
                 return None;
+            }
+            // The store protects a reason with the key of its own event, but this answer may quote another one.
+            Ok(Ok((status, headers, _))) if is_secret && deliveries.len() > 1 => {
+                classify(status, &headers, "")
             }
             Ok(Ok((status, headers, answer))) => classify(status, &headers, &answer),
             Ok(Err(settlement)) => (Some(Class::Transport), settlement),
@@ -182,11 +193,23 @@ impl Requests {
             }
         };
         match class {
-            None => self.metrics.delivered(events),
+            None => self.metrics.delivered(deliveries.len()),
             Some(class) => self.metrics.failed(class),
         }
         Some(settlement)
     }
+}
+
+/// A reason as a log may keep it. No erasure reaches a log, so it lacks the answer to an encrypted event.
+pub fn loggable<'a>(reason: &'a str, delivery: &v1::Delivery) -> &'a str {
+    match reason.split_once(": ") {
+        Some((status, _answer)) if is_encrypted(delivery) => status,
+        _ => reason,
+    }
+}
+
+fn is_encrypted(delivery: &v1::Delivery) -> bool {
+    delivery.event.as_ref().is_some_and(|event| !event.encryption_key.is_empty())
 }
 
 /// The settlement for an answer, and the class of the failure if it is one.

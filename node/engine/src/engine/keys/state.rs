@@ -68,6 +68,13 @@ impl KeyState {
         self.summary.locations = Arc::default();
     }
 
+    /// Registers the location of a predecessor, unless that had no keys.
+    pub fn inherit_location(&mut self, url: &str) {
+        if self.summary.has_keys() {
+            Arc::make_mut(&mut self.summary.locations).insert(url.to_owned());
+        }
+    }
+
     pub(super) fn take_entries(&mut self) -> (Arc<KeyEntries>, u64) {
         (std::mem::take(&mut self.entries), std::mem::take(&mut self.entry_bytes))
     }

@@ -196,7 +196,7 @@ impl Dropped {
 
 impl JournalEntry {
     /// Reads the entry from a journal event; `None` if the event is not about a parked event.
-    pub(in crate::engine) fn of_event(recorded: &RecordedEvent) -> Option<Self> {
+    pub fn of_event(recorded: &RecordedEvent) -> Option<Self> {
         let event = recorded.event();
         if event.event_type != TYPE_PARKED {
             return None;

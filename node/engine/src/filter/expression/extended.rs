@@ -24,6 +24,8 @@ use super::weave::{Typed, charging_call, ident, operator, with_charge};
 const GET: &str = "@get";
 /// `@formatted(@meter, list)`: charges for the text that `format` can make of the list, and returns the list.
 const FORMATTED: &str = "@formatted";
+/// `@hash(@meter, value)`.
+pub(super) const HASH: &str = "@hash";
 /// The variable with the first argument of `default`.
 const VALUE: &str = "@value";
 
@@ -37,7 +39,7 @@ pub(super) const INTERNAL: [(&str, &[usize], Function); 11] = [
     ("@merge", &[3], merge),
     ("@omit", &[3], omit),
     ("@rename", &[4], rename),
-    ("@hash", &[2], hash),
+    (HASH, &[2], hash),
     ("@split", &[3, 4], split),
     ("@join", &[2, 3], join),
     ("@replace", &[4, 5], replace),

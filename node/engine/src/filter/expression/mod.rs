@@ -8,6 +8,7 @@
 mod arithmetic;
 mod comparisons;
 mod constants;
+mod copying;
 mod environment;
 mod error;
 mod extended;
@@ -154,6 +155,11 @@ impl Expression {
         }
         let nodes = tree::size(&root).nodes as u64;
         Ok(Self { comparisons: None, root, regexes, nodes, invalid_constant })
+    }
+
+    /// Whether the result may depend on `event.data`.
+    pub fn reads_data(&self) -> bool {
+        copying::reads_data(&self.root)
     }
 
     /// Whether the expression returns `true` for the event. A missing field, a value of another type and every other

@@ -5,6 +5,7 @@ use cel::common::types::{CelList, CelMap, CelMapKey, CelNull, CelString};
 use cel::common::value::Val;
 
 use super::constants::Constants;
+use super::copying::copies_data_elsewhere;
 use super::environment::CHARGE;
 use super::extended::rearranges;
 use super::output::to_json;
@@ -21,6 +22,7 @@ use crate::limits;
 pub struct Transform {
     program: Program,
     shape: Shape,
+    copies_data_elsewhere: bool,
 }
 
 /// The parts that a transform has returned. `None`: the part stays as it is. Each part is within its limits; the caller
@@ -75,6 +77,12 @@ impl Transform {
         self.program.compiled.variables.contains(field)
     }
 
+    /// Whether a result may have values of the data in a part that is never encrypted.
+    pub const fn exposes_data(&self, parts: &Transformed) -> bool {
+        self.copies_data_elsewhere
+            && (parts.metadata.is_some() || parts.event_type.is_some() || parts.tags.is_some())
+    }
+
     /// Refuses a constant type or constant tags that are invalid. Links that earlier releases have stored may have them.
     pub fn check_constant_parts(&self) -> Result<(), ExpressionError> {
         self.shape.check_literals(&self.program.compiled.root, Some(&Constants::new()))
@@ -88,7 +96,8 @@ impl Transform {
     fn with_shape(text: &str, shape: Shape) -> Result<Self, ExpressionError> {
         let program = Program::compile(text, StaticType::Map)?;
         shape.check_literals(&program.compiled.root, None)?;
-        Ok(Self { program, shape })
+        let copies_data_elsewhere = copies_data_elsewhere(&program.compiled.root);
+        Ok(Self { program, shape, copies_data_elsewhere })
     }
 }
 

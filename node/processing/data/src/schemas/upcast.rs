@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 pub use error::{Unconverted, UpcastError};
 use reckon_api::snapshot_record::{ALL_TYPES, ReadRevisions, SnapshotRecord, of_all_types};
-use reckon_api::v1;
+use reckon_api::{metadata_from_data, v1};
 use reckon_base::limits;
 use reckon_base::metrics::UpcastMetrics;
 use reckon_engine::engine::links::{DATA_CHANGED_FIELD, LINK_STREAM_PREFIX};
@@ -321,6 +321,11 @@ fn apply_step(
     if let Some(metadata) = &restated {
         draft.metadata = metadata;
         draft.metadata_content_type = json_content_type(view.metadata_content_type);
+    }
+    let has_data_in_metadata = view.metadata_content_type == metadata_from_data::CONTENT_TYPE
+        || (event.key_id().is_some() && step.exposes_data(&parts));
+    if has_data_in_metadata {
+        draft.metadata_content_type = metadata_from_data::CONTENT_TYPE;
     }
     let (bytes, maximum) = (draft.encoded_len(), limits::EVENT_BYTES_MAX);
     if bytes > maximum {

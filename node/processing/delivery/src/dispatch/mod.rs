@@ -151,8 +151,8 @@ pub struct Dispatch<E> {
     last_slow_failure: Option<u64>,
     /// The latest time of a delivery that was acknowledged.
     accepted_ms: Option<u64>,
-    /// The reason of the last outage, unless an event was acknowledged since.
-    outage: Option<String>,
+    /// See [`Self::outage`].
+    outage: Option<(E, String)>,
     /// The number of events that were finished since the last report.
     finished: u64,
 }

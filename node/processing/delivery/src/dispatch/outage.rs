@@ -9,9 +9,9 @@ use super::lane::Lane;
 use super::{Dispatch, Overflow};
 
 impl<E: Clone> Dispatch<E> {
-    /// The reason of the last outage, unless an event was acknowledged since.
-    pub fn outage(&self) -> Option<&str> {
-        self.outage.as_deref()
+    /// The event and the reason of the last outage, unless an event was acknowledged since.
+    pub const fn outage(&self) -> Option<&(E, String)> {
+        self.outage.as_ref()
     }
 
     /// Whether to read beyond a full buffer. Otherwise the events behind a few failing ones would block all other keys.
@@ -42,7 +42,7 @@ impl<E: Clone> Dispatch<E> {
         entry.record_failure(&reason, now_ms);
         let backoff_ms = self.settings.backoff_ms(entry.outages);
         let key = Arc::clone(&entry.key);
-        self.outage = entry.failure.as_ref().map(|failure| failure.reason.clone());
+        self.outage = entry.failure.as_ref().map(|it| (entry.event.clone(), it.reason.clone()));
         self.has_failed_last = true;
         self.now_ms = now_ms;
         self.counters.retried += 1;

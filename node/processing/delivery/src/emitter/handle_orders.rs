@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use reckon_api::definition::RETRY_BACKOFF_MS_MAX;
 use reckon_api::v1;
-use reckon_engine::engine::SubscriptionState;
+use reckon_engine::engine::{RecordedEvent, SubscriptionState};
 use tokio::sync::mpsc;
 
 use super::{
@@ -13,6 +13,7 @@ use super::{
     Loaded, NewConsumer, Order, Reporting, Running, Sent, Source, Start,
 };
 use crate::dispatch::{Demand, Key, Role, Settlement};
+use crate::protected::ERASED;
 
 impl Emitter {
     pub(super) async fn handle_order(&mut self, order: Order) -> Result<(), End> {
@@ -174,8 +175,7 @@ impl Emitter {
         } else {
             self.restart(&state).await.map_err(End::Failed)?;
         }
-        self.reporting.set_held(&mut self.dispatch, super::held_keys(&state));
-        Ok(())
+        self.load_held_keys(&state).await.map_err(End::Failed)
     }
 
     async fn compile_definition(
@@ -275,15 +275,27 @@ impl Emitter {
                 version: event.version,
                 event_type: event.event().event_type.to_owned(),
                 attempts,
-                reason: failure.reason.clone(),
+                reason: if event.has_lost_data() {
+                    ERASED.to_owned()
+                } else {
+                    failure.reason.clone()
+                },
             }),
-            outage: self.dispatch.outage().map(str::to_owned),
+            outage: self.dispatch.outage().map(|(event, reason)| describe_outage(event, reason)),
             counters,
             reader_problem: None,
             filter_failures: self.source.selector().failures(),
             progress: self.dispatch.progress(),
         }
     }
+}
+
+/// The cause of an outage, as logs and conditions may keep it. The rest of a reason can be an answer that quotes the event.
+fn describe_outage(event: &RecordedEvent, reason: &str) -> String {
+    if event.key_id().is_some() {
+        return "see the failing event".to_owned();
+    }
+    reason.split_once(": ").map_or(reason, |(cause, _)| cause).to_owned()
 }
 
 /// Applies a demand message of a consumer to its current demand.

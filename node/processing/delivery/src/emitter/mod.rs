@@ -8,6 +8,7 @@
 //! discarded.
 
 mod handle_orders;
+mod held_keys;
 mod idle;
 mod order;
 mod release;
@@ -16,6 +17,7 @@ mod report;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
+use held_keys::HeldKeys;
 use idle::IdleTimeout;
 pub use order::{Attached, EmitterHandle, Ended, Interrupted, NewConsumer, Order, Running, Sent};
 use reckon_base::memory::Pressure;
@@ -101,6 +103,9 @@ pub struct Emitter {
     own_orders: mpsc::WeakSender<Order>,
     reporting: Reporting,
     releases: Releases,
+    held: HeldKeys,
+    /// The number of held keys in the replicated state.
+    stored_held_keys: usize,
     /// See [`EmitterHandle::is_writing`].
     writes: watch::Sender<()>,
     started: Instant,
@@ -147,6 +152,8 @@ impl Emitter {
             own_orders: handle.orders.downgrade(),
             reporting,
             releases: Releases::new(),
+            held: HeldKeys::default(),
+            stored_held_keys: state.held.len(),
             writes: handle.writes.clone(),
             started: Instant::now(),
             idle: IdleTimeout::default(),
@@ -339,8 +346,8 @@ impl Emitter {
 
     /// Whether the number of held keys has reached its limit. Reading continues once some of them are released.
     fn holds_too_many_keys(&self) -> bool {
-        self.dispatch.settings().hold_key
-            && self.dispatch.held_keys().len() >= limits::SUBSCRIPTION_HELD_KEYS_MAX
+        let held_keys = self.dispatch.held_keys().len().max(self.stored_held_keys);
+        self.dispatch.settings().hold_key && held_keys >= limits::SUBSCRIPTION_HELD_KEYS_MAX
     }
 
     /// Whether more events may be read: there is a consumer, and no limit of the buffer is reached.
@@ -482,7 +489,9 @@ impl Loaded {
         let mut source = Source::new(Arc::clone(&definition.selector), start);
         let read_to = source.begin(reader)?;
         let mut dispatch = Dispatch::new((&definition.message).into(), read_to);
-        dispatch.set_held(held_keys(state));
+        let mut held = HeldKeys::default();
+        held.update(reader, &definition.message.name, state)?;
+        dispatch.set_held(held.of(state));
         for pending in state.progress.iter().flat_map(|progress| &progress.pending) {
             #[cfg(feature = "planted-bugs")]
             if reckon_base::planted::has(reckon_base::planted::Planted::PendingForgotten) {
@@ -498,9 +507,4 @@ impl Loaded {
         }
         Ok(Self { definition, dispatch, source })
     }
-}
-
-/// The keys that are held behind parked events, with the number of parked events of each.
-fn held_keys(state: &SubscriptionState) -> impl Iterator<Item = (crate::dispatch::Key, u64)> {
-    state.held.iter().map(|(key, &events)| (Arc::clone(key), events))
 }

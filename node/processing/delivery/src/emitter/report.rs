@@ -4,13 +4,14 @@
 use std::time::Duration;
 
 use reckon_base::{limits, task};
-use reckon_engine::engine::{Advance, Parked, Progress, RecordedEvent};
+use reckon_engine::engine::{Advance, FeatureLevel, Parked, Progress, ReadError, RecordedEvent};
 use reckon_raft::proposer::ProposeError;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::{Emitter, End, Releases};
-use crate::dispatch::{Dispatch, Key, ParkedEvent, Reported};
+use super::{Context, Emitter, End, Releases};
+use crate::dispatch::{Dispatch, KEY_IS_HELD, Key, ParkedEvent, Reported};
+use crate::protected::{Protector, escape};
 
 /// The report that is being written, and the result of the one before.
 #[derive(Debug)]
@@ -161,16 +162,20 @@ impl Emitter {
             generation: self.generation,
             term: self.context.term,
             progress: Some(reported.progress.clone()),
-            parked: reported.parked.iter().map(parked).collect(),
+            parked: Vec::new(),
             dropped: reported.dropped.clone(),
             replayed: reported.replayed.clone(),
         };
         let (answer, written) = oneshot::channel();
-        let recorder = self.context.recorder.clone();
+        let context = self.context.clone();
+        let parked = reported.parked.clone();
+        let protects_keys = !parked.is_empty()
+            && self.definition.has_keys_from_data()
+            && context.reader.level() >= FeatureLevel::PROTECTED_KEYS;
         let write = self.writes.subscribe();
         task::spawn(async move {
             // The emitter may have stopped.
-            let _ = answer.send(recorder.write(advance).await);
+            let _ = answer.send(record(&context, advance, parked, protects_keys).await);
             drop(write);
         });
         self.reporting.in_progress = Some(InProgress { reported, written });
@@ -188,7 +193,7 @@ impl Emitter {
             && state.generation == self.generation
         {
             self.load_replays(&state).await.map_err(End::Failed)?;
-            self.reporting.set_held(&mut self.dispatch, super::held_keys(&state));
+            self.load_held_keys(&state).await.map_err(End::Failed)?;
         }
         if !self.needs_report() {
             self.release_waiting();
@@ -208,20 +213,50 @@ impl Emitter {
 /// Time between a failed report and the next one.
 const REPORT_RETRY: Duration = Duration::from_millis(200);
 
-fn parked(parked: &ParkedEvent<RecordedEvent>) -> Parked {
-    let event = parked.event.event();
-    let mut reason = parked.reason.clone();
-    reason.truncate(reason.floor_char_boundary(limits::PARK_REASON_BYTES_MAX));
-    Parked {
+/// Writes a report with these parked events.
+async fn record(
+    context: &Context,
+    advance: Advance,
+    parked: Vec<ParkedEvent<RecordedEvent>>,
+    protects_keys: bool,
+) -> Result<(), ProposeError> {
+    let needs_keys = parked.iter().any(|it| it.event.key_id().is_some());
+    let reader = context.reader.clone();
+    let name = advance.target.name.clone();
+    let convert = move || {
+        let protector = Protector { reader: &reader, subscription: &name };
+        parked.iter().map(|it| journal_entry(it, protector, protects_keys)).collect()
+    };
+    let entries: Result<_, ReadError> =
+        if needs_keys { context.offload.run(convert).await } else { convert() };
+    let parked = entries.map_err(|error| {
+        tracing::debug!(%error, "the texts of parked events cannot be encrypted");
+        ProposeError::Unknown
+    })?;
+    context.recorder.write(Advance { parked, ..advance }).await
+}
+
+fn journal_entry(
+    parked: &ParkedEvent<RecordedEvent>,
+    protector: Protector<'_>,
+    protects_keys: bool,
+) -> Result<Parked, ReadError> {
+    let ParkedEvent { event, key, reason, .. } = parked;
+    let reason = &reason[..reason.floor_char_boundary(limits::PARK_REASON_BYTES_MAX)];
+    let is_secret_key = protects_keys && **key != *event.stream_id();
+    Ok(Parked {
         position: parked.position,
-        stream_id: parked.event.stream_id().to_owned(),
-        version: parked.event.version,
-        event_type: event.event_type.to_owned(),
-        key: parked.key.to_string(),
-        reason,
+        stream_id: event.stream_id().to_owned(),
+        version: event.version,
+        event_type: event.event().event_type.to_owned(),
+        key: if is_secret_key { protector.protect(key, event)? } else { escape(key) },
+        reason: match reason {
+            KEY_IS_HELD => reason.to_owned(),
+            _ => protector.protect(reason, event)?,
+        },
         attempts: parked.attempts,
         holds_key: parked.holds_key,
-    }
+    })
 }
 
 #[cfg(test)]

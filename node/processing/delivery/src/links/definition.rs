@@ -16,6 +16,7 @@ pub struct Definition {
     pub filter: Option<Rule>,
     pub transform: Option<Transform>,
     pub skip_failed: bool,
+    pub accept_uncovered: bool,
 }
 
 /// Why a definition cannot be compiled.
@@ -31,14 +32,21 @@ pub enum DefinitionError {
 
 impl Definition {
     pub fn compile(definition: &v1::LinkDefinition) -> Result<Self, DefinitionError> {
-        let v1::LinkDefinition { filter, transform, .. } = definition;
+        let v1::LinkDefinition { filter, transform, skip_failed, accept_uncovered, .. } =
+            definition;
         let source = compile_source(definition)?;
         let filter = (!filter.is_empty()).then(|| Rule::compile(filter)).transpose();
         let filter = filter.map_err(|error| error.in_field("definition.filter".to_owned()))?;
         let transform = (!transform.is_empty()).then(|| Transform::compile(transform)).transpose();
         let transform =
             transform.map_err(|error| error.in_field("definition.transform".to_owned()))?;
-        Ok(Self { source, filter, transform, skip_failed: definition.skip_failed })
+        Ok(Self {
+            source,
+            filter,
+            transform,
+            skip_failed: *skip_failed,
+            accept_uncovered: *accept_uncovered,
+        })
     }
 }
 

@@ -22,6 +22,9 @@ use crate::source::{Source, Start};
 const ID_IN_USE: &str =
     "the id of its derived event is in use, because a removed source event had the same id";
 
+const EXPOSES_DATA: &str = "the transform copies encrypted data into metadata, type or tags, which no erasure covers; \
+    keep such values in data, or set accept_uncovered";
+
 /// Collects the next advance of a link.
 #[derive(Debug)]
 pub(super) struct Deriver {
@@ -187,6 +190,10 @@ impl Deriver {
             None => Transformed::default(),
             Some(it) => it.apply_input(input).map_err(|error| format!("the transform {error}"))?,
         };
+        let is_exposed = transform.as_ref().is_some_and(|it| it.exposes_data(&changes));
+        if is_exposed && event.key_id().is_some() && !self.definition.accept_uncovered {
+            return Err(EXPOSES_DATA.to_owned());
+        }
         let may_copy_version = transform.as_ref().is_some_and(|it| it.reads("metadata"));
         let derived = Derived::new(self.run.creation, event, changes, may_copy_version);
         let bytes = derived.draft().encoded_len();

@@ -18,6 +18,7 @@ use reckon_engine::engine::{
 
 use crate::definition::Definition;
 use crate::dispatch::{KEY_IS_HELD, Key};
+use crate::protected::{Protector, is_protected};
 use crate::source::Source;
 
 /// The parked events that a caller wants to replay.
@@ -83,6 +84,7 @@ pub fn plan(
         state,
         requested,
         keys: BTreeMap::new(),
+        revealed: BTreeMap::new(),
         plan: ReplayPlan::default(),
     };
     planner.survey_keys()?;
@@ -98,6 +100,8 @@ struct Planner<'a> {
     state: &'a SubscriptionState,
     requested: &'a Requested,
     keys: BTreeMap<Key, HeldKey>,
+    /// The held keys that are stored encrypted, by that form.
+    revealed: BTreeMap<String, Key>,
     plan: ReplayPlan,
 }
 
@@ -121,7 +125,8 @@ struct Candidate {
     position: u64,
     journal_version: u64,
     is_held: bool,
-    held_key: Option<String>,
+    /// The key that it holds, and its stored form.
+    held_key: Option<(Key, String)>,
 }
 
 impl Planner<'_> {
@@ -131,32 +136,47 @@ impl Planner<'_> {
 
     fn for_each_entry(
         &mut self,
-        mut visit: impl FnMut(&mut Self, JournalEntry),
+        mut visit: impl FnMut(&mut Self, JournalEntry, Key),
     ) -> Result<(), ReadError> {
+        let name = &self.definition.message.name;
+        let protector = Protector { reader: self.reader, subscription: name };
         let mut from = self.state.parked.first_from(0);
         while let Some(version) = from {
-            let name = &self.definition.message.name;
             let entries_max = limits::READ_PAGE_EVENTS_MAX;
             let page =
                 self.reader.parked_entries(name, &self.state.parked, version, entries_max)?;
             from = page.last().and_then(|last| self.state.parked.first_from(last.version + 1));
             for entry in page {
-                visit(self, entry);
+                let key = self.reveal(protector, &entry.parked.key)?;
+                visit(self, entry, key);
             }
         }
         Ok(())
+    }
+
+    /// An erasure during the plan must not give one stored key two meanings.
+    fn reveal(&mut self, protector: Protector<'_>, stored: &str) -> Result<Key, ReadError> {
+        if !is_protected(stored) || !self.state.held.contains_key(stored) {
+            return Ok(stored.into());
+        }
+        if let Some(key) = self.revealed.get(stored) {
+            return Ok(Key::clone(key));
+        }
+        let key = protector.reveal_key(stored)?;
+        self.revealed.insert(stored.to_owned(), Key::clone(&key));
+        Ok(key)
     }
 
     fn survey_keys(&mut self) -> Result<(), ReadError> {
         if self.state.held.is_empty() {
             return Ok(());
         }
-        self.for_each_entry(|planner, JournalEntry { parked, .. }| {
+        self.for_each_entry(|planner, JournalEntry { parked, .. }, name| {
             if !parked.holds_key {
                 return;
             }
             let position = parked.position;
-            let key = planner.keys.entry(parked.key.as_str().into()).or_insert(HeldKey {
+            let key = planner.keys.entry(name).or_insert(HeldKey {
                 first_position: position,
                 last_position: position,
                 failed_position: None,
@@ -192,8 +212,8 @@ impl Planner<'_> {
     fn find_candidates(&mut self) -> Result<Vec<Candidate>, ReadError> {
         let free_slots = self.free_slots();
         let mut first = BinaryHeap::new();
-        self.for_each_entry(|planner, entry| {
-            first.extend(planner.consider(entry));
+        self.for_each_entry(|planner, entry, key| {
+            first.extend(planner.consider(entry, key));
             if first.len() > free_slots {
                 first.pop();
             }
@@ -201,7 +221,7 @@ impl Planner<'_> {
         Ok(first.into_sorted_vec())
     }
 
-    fn consider(&mut self, entry: JournalEntry) -> Option<Candidate> {
+    fn consider(&mut self, entry: JournalEntry, name: Key) -> Option<Candidate> {
         let JournalEntry { version, parked, .. } = entry;
         let position = parked.position;
         let is_held = is_held(&parked);
@@ -212,7 +232,7 @@ impl Planner<'_> {
         self.plan.requested += u64::from(is_requested);
         self.plan.deferred += u64::from(!is_held);
         let mut is_follower = false;
-        if let Some(key) = self.keys.get_mut(parked.key.as_str()).filter(|_| parked.holds_key) {
+        if let Some(key) = self.keys.get_mut(&name).filter(|_| parked.holds_key) {
             if let Some(failed_position) = key.failed_position
                 && failed_position <= position
                 && self.definition.message.hold_key()
@@ -228,7 +248,7 @@ impl Planner<'_> {
             }
             is_follower = position > key.first_position;
         }
-        let held_key = parked.holds_key.then_some(parked.key);
+        let held_key = parked.holds_key.then_some((name, parked.key));
         Some(Candidate { is_follower, position, journal_version: version, is_held, held_key })
     }
 
@@ -253,10 +273,11 @@ impl Planner<'_> {
                 Some(event) => bytes += event.bytes(),
                 None => self.plan.removed += u64::from(self.requested.contains(position)),
             }
-            if let Some(key) = held_key.as_deref().and_then(|key| self.keys.get_mut(key)) {
+            if let Some(key) = held_key.as_ref().and_then(|(key, _)| self.keys.get_mut(key)) {
                 key.chosen += 1;
             }
             self.plan.deferred -= u64::from(!is_held);
+            let held_key = held_key.map(|(_, stored)| stored);
             self.plan.entries.push(UnparkedEntry { journal_version, position, held_key });
         }
         Ok(())

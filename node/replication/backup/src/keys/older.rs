@@ -40,6 +40,16 @@ impl Folder {
         self.update_tables(lineages, source).await
     }
 
+    /// Whether this location has the folder of a store that this one has replaced.
+    pub async fn has_predecessor(&self, store: &StateReader) -> Result<bool, BackupError> {
+        for predecessor in &store.succession().predecessors {
+            if self.repository().folder(&predecessor.cluster_id).generation().await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Applies the erasures and rewraps of a store to the folders of the stores that it has replaced at this location.
     /// Returns the master keys that their tables need afterwards.
     pub async fn update_predecessors(

@@ -84,7 +84,8 @@ async fn update_location(node: Node, member: Arc<Member>, url: String, keys: Arc
     match write_table(&node, &member, url.clone()).await {
         Ok(written) => {
             result.present = written.is_some();
-            lineage = written.as_ref().map(|written| written.lineage).filter(|_| keys.are_sealed());
+            lineage =
+                written.as_ref().and_then(|written| written.lineage).filter(|_| keys.are_sealed());
             // A backup may write another table at any time, with any master key of the store.
             let WrittenTable { needed, is_versioned, .. } = written.unwrap_or_default();
             result.needed_master_keys = needed.union(&masters).map(ToString::to_string).collect();
@@ -113,13 +114,14 @@ async fn update_location(node: Node, member: Arc<Member>, url: String, keys: Arc
 
 #[derive(Default)]
 struct WrittenTable {
-    lineage: Lineage,
+    /// `None`: only predecessors have backups at the location.
+    lineage: Option<Lineage>,
     /// The master keys that the location needs.
     needed: BTreeSet<MasterKeyId>,
     is_versioned: bool,
 }
 
-/// `None`: the location has no folder of this store, or its successor has deleted the backups there.
+/// `None`: the location has no folder of this store or a predecessor, or its successor has deleted the backups there.
 async fn write_table(
     node: &Node,
     member: &Member,
@@ -136,15 +138,21 @@ async fn write_table(
         .and_then(|last| Some((last.lineage?, last.result.revision)));
     let write = move || async move {
         let folder = own_node.open_location(&url)?.folder(&identity.cluster_id);
-        let Some(generation) = folder.generation_for(own).await? else { return Ok(None) };
+        let generation = folder.generation_for(own).await?;
+        if generation.is_none() && !folder.has_predecessor(&reader).await? {
+            return Ok(None);
+        }
         match folder.check_not_tidied().await {
             Err(BackupError::Tidied { .. }) => return Ok(None),
             checked => checked?,
         }
-        let lineage = Lineage { generation, epoch: identity.epoch };
-        let done = last.filter(|last| last.0 == lineage).map(|last| last.1);
-        let source = KeySource { reader, keyring, lineage };
-        let mut needed = folder.update_keys(&source, done).await?;
+        let lineage = generation.map(|generation| Lineage { generation, epoch: identity.epoch });
+        let done = last.filter(|last| Some(last.0) == lineage).map(|last| last.1);
+        let source = KeySource { reader, keyring, lineage: lineage.unwrap_or_default() };
+        let mut needed = BTreeSet::new();
+        if lineage.is_some() {
+            needed = folder.update_keys(&source, done).await?;
+        }
         needed.extend(folder.update_predecessors(&source).await?);
         Ok(Some(WrittenTable { lineage, needed, is_versioned: folder.has_versions() }))
     };

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use reckon_engine::engine::{with_restore_time, with_retention_of, with_succession_of};
+use reckon_engine::engine::{
+    with_location_of_source, with_restore_time, with_retention_of, with_succession_of,
+};
 use reckon_engine::storage::{Checkpoint, FORMAT_VERSION, Identity, Origin, Store};
 use reckon_raft::{Member, PeerNode, new_epoch, restored};
 
@@ -25,12 +27,12 @@ pub struct Restored {
 }
 
 /// How a new store relates to the one that was backed up.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Founding {
     /// That store may continue beside it.
     Restore,
-    /// It replaces that store, whose standby this node was.
-    Promotion { is_lossless: bool },
+    /// It replaces that store, whose standby this node was at the location `url`.
+    Promotion { is_lossless: bool, url: String },
 }
 
 impl Node {
@@ -123,12 +125,13 @@ impl Node {
         let mut checkpoint = restored::checkpoint(&backed_up, FIRST_NODE_ID, node, activated)
             .map_err(NodeError::failed(BECOME_MEMBER))?;
         let now_us = (self.environment().clock)();
-        if let Founding::Promotion { is_lossless } = kind {
+        if let Founding::Promotion { is_lossless, url } = kind {
             let loss_us = (!is_lossless).then_some(now_us);
             checkpoint.state = with_retention_of(&checkpoint.state, &backed_up.state)
                 .and_then(|it| {
                     with_succession_of(&it, &backed_up.state, &origin.cluster_id, loss_us)
                 })
+                .and_then(|it| with_location_of_source(&it, &url))
                 .map_err(NodeError::failed(BECOME_MEMBER))?;
         }
         checkpoint.state = with_restore_time(&checkpoint.state, now_us)

@@ -79,7 +79,8 @@ async fn follow_and_found(
         };
         upkeep.stop().await;
         let Some(decision) = decided else { return Ok(None) };
-        let restored = stop.run_until_cancelled(running.complete(&decision)).await.transpose()?;
+        let completing = running.complete(&decision, &standby.url);
+        let restored = stop.run_until_cancelled(completing).await.transpose()?;
         Ok(restored.map(|restored| (restored, decision)))
     });
     let Some((restored, decision)) = restored.await.map_err(|it| it.to_string())? else {
@@ -117,7 +118,11 @@ impl Running {
         }
     }
 
-    async fn complete(&self, decision: &promotion::Decision) -> Result<Restored, BackupError> {
+    async fn complete(
+        &self,
+        decision: &promotion::Decision,
+        url: &str,
+    ) -> Result<Restored, BackupError> {
         let promotion::Decision { ref point, is_lossless, activates, .. } = *decision;
         let keyring = &self.node.environment().keyring;
         let checkpoint = self.follower.complete(point, keyring, &self.job()).await?;
@@ -141,7 +146,7 @@ impl Running {
             epoch: manifest.epoch,
             origin,
             activated: activates,
-            kind: Founding::Promotion { is_lossless },
+            kind: Founding::Promotion { is_lossless, url: url.to_owned() },
         })
     }
 

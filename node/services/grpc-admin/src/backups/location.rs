@@ -70,9 +70,11 @@ impl BackupsService {
         }
         let Some(known) = spellings(member, url).await.pop() else { return Ok(()) };
         let cluster_id = member.identity().cluster_id.clone();
+        let store = member.reader();
         let examining =
             self.run_job(url.to_owned(), watch::Sender::default(), |repository, _job| async move {
-                repository.folder(&cluster_id).check_owner().await
+                let folder = repository.folder(&cluster_id);
+                Ok(folder.check_owner().await? || folder.has_predecessor(&store).await?)
             });
         if examining.await? || (keys::is_local(url) && self.has_other_folder(member, &known).await)
         {

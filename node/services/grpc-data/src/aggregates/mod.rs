@@ -14,6 +14,7 @@ use reckon_base::limits;
 use reckon_base::metrics::ReadKind;
 use reckon_data::aggregate::{Aggregate, Fold, Statistics, Sum};
 use reckon_data::schemas::upcast::Upcaster;
+use reckon_engine::engine::links::link_stream;
 use reckon_engine::engine::{Direction, Snapshot};
 use reckon_engine::event::SYSTEM_PREFIX;
 use reckon_requests::admission::{Admission, read_state};
@@ -165,11 +166,10 @@ impl AggregatesService {
             let is_current = consistency
                 .and_then(|it| it.kind)
                 .is_none_or(|kind| matches!(kind, v1::consistency::Kind::Linearizable(_)));
-            if let Some(name) = selection.whole_link().filter(|_| is_current)
-                && member.reader().link(name).is_some()
-                && let Some(position) = self.links.find_failed_position(name).await?
-            {
-                return Err(wire::aggregate_of_failed_link(name, position));
+            for (name, link) in member.reader().links().iter() {
+                if selection.needs_end_of(&link_stream(name)) && (is_current || !link.running) {
+                    self.links.check_progress(&member, name, link, deadline.next()).await?;
+                }
             }
             let admitted = self
                 .upcasts

@@ -6,8 +6,7 @@ use reckon_api::v1;
 use reckon_base::limits;
 use reckon_data::aggregate::StreamSet;
 use reckon_data::schemas::upcast::Upcaster;
-use reckon_engine::engine::links::LINK_STREAM_PREFIX;
-use reckon_engine::engine::{Direction, Page, ReadError, RecordedEvent, StateReader};
+use reckon_engine::engine::{Direction, Page, ReadError, RecordedEvent, Select as _, StateReader};
 use reckon_engine::filter::Filter;
 use reckon_requests::admission::Admission;
 use reckon_requests::wire::{self, Positions, Start, Times, Versions};
@@ -86,11 +85,19 @@ impl Selection {
         Ok(Self { source, times, direction, from_snapshot, accept_incomplete })
     }
 
-    /// The link whose newest events the aggregation needs.
-    pub fn whole_link(&self) -> Option<&str> {
-        let Selected::Stream { stream_id, versions } = &self.source else { return None };
-        let has_end = versions.to.is_some() || self.times.until_us.is_some();
-        stream_id.strip_prefix(LINK_STREAM_PREFIX).filter(|_| !has_end && !self.accept_incomplete)
+    /// Whether the aggregation needs the events that will be appended to the stream of a link.
+    pub fn needs_end_of(&self, link_stream: &str) -> bool {
+        let is_selected = match &self.source {
+            Selected::Stream { stream_id, versions } => {
+                stream_id == link_stream && versions.to.is_none()
+            }
+            Selected::Store { positions, filter, include_system } => {
+                let is_ruled_out =
+                    filter.as_ref().is_some_and(|it| it.rules_out_stream(link_stream));
+                *include_system && positions.to.is_none() && !is_ruled_out
+            }
+        };
+        is_selected && self.times.until_us.is_none() && !self.accept_incomplete
     }
 
     /// Also selects the remaining events that a snapshot includes.

@@ -11,7 +11,7 @@ use tonic::Status;
 /// The request to begin with the latest snapshot within the bounds of a fold.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct FromSnapshot {
-    /// Only snapshots with this schema version are considered.
+    /// Only snapshots with this schema version are considered. `None`: the latest one counts, if it has the first version.
     pub schema_version: Option<u32>,
 }
 
@@ -55,6 +55,18 @@ impl FromSnapshot {
             }
             // A snapshot that is still listed after it could not be loaded is erased.
             let latest = latest.filter(|entry| unloadable != Some(entry.position));
+            let other_form =
+                latest.filter(|entry| self.schema_version.is_none() && entry.schema_version > 1);
+            if let Some(entry) = other_form {
+                let notice = format!(
+                    "the snapshot at version {} is ignored: it has the schema version {}",
+                    entry.version, entry.schema_version
+                );
+                if saved.first_version() < first_version {
+                    return Err(wire::unnamed_snapshot_version(stream_id, first_version, &notice));
+                }
+                return Ok(FoldStart { snapshot: None, notice });
+            }
             let needed = latest.map_or(saved.first_version(), |entry| entry.version + 1);
             if needed < first_version && is_in_bounds(needed) {
                 return Err(wire::removed_without_snapshot(stream_id, first_version));

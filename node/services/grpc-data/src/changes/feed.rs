@@ -56,6 +56,7 @@ impl Feed {
             None => v1::ReaderCheckpoint { copy_id, ..checkpoint::first(&member, state) },
             Some(saved) => checkpoint::resume(&member, state, saved)?,
         };
+        checkpoint.upcast = upcasts.is_some();
         let losses = Losses::new(
             message.name,
             Arc::clone(&selector),

@@ -15,7 +15,7 @@ use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Request, Status};
 
 use super::feed::Feed;
-use super::{ChangesService, catch_up};
+use super::{ChangesService, catch_up, checkpoint};
 use crate::stall_guard::StallGuard;
 use crate::subscriptions::{find, wait_for_memory};
 
@@ -42,9 +42,10 @@ impl ChangesService {
         let member = self.admission.open_store()?;
         let stalls = StallGuard::admit(&member, None, deadline).await?;
         catch_up(&member, deadline).await?;
+        let has_converted = checkpoint::parse(&request.checkpoint)?.is_some_and(|it| it.upcast);
         let upcasts = self
             .upcasts
-            .admit(request.upcast, request.accept_unconverted, &member, deadline)
+            .admit(request.upcast || has_converted, request.accept_unconverted, &member, deadline)
             .await?;
         let found = find(&member.reader(), request.subscription.as_ref())?;
         let (reading, state) = (Arc::clone(&member), Arc::clone(&found.state));

@@ -1,7 +1,8 @@
 //! `Consume`: one consumer for the duration of a call. The leader connects it to the subscription's emitter. Any other
 //! node forwards the messages in both directions.
 
-use std::sync::Arc;
+use std::hash::{BuildHasher as _, RandomState};
+use std::sync::{Arc, LazyLock};
 
 use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 use reckon_api::{Reason, v1};
@@ -237,6 +238,9 @@ fn serve(
     with_repetitions(hold_slot(slot, answers))
 }
 
+/// Hashes the keys of erased events, so that a consumer cannot test guesses of them.
+static ERASED_KEYS: LazyLock<RandomState> = LazyLock::new(RandomState::new);
+
 pub(super) type Answer = Result<v1::ConsumeResponse, Status>;
 
 pub(super) fn response(sent: Sent) -> Answer {
@@ -335,13 +339,20 @@ async fn send_to_emitter(
 }
 
 pub(super) fn delivery(delivery: &Delivery<RecordedEvent>, event: v1::Event) -> v1::Delivery {
-    let is_stream = *delivery.key == *delivery.event.stream_id();
+    let key = if *delivery.key == *delivery.event.stream_id() {
+        String::new()
+    } else if delivery.event.has_lost_data() {
+        // The key may quote the data. Different keys must stay different, because each has its own epoch.
+        format!("erased-{:016x}", ERASED_KEYS.hash_one(&*delivery.key))
+    } else {
+        delivery.key.to_string()
+    };
     v1::Delivery {
         event: Some(event),
         id: delivery.id,
         attempt: delivery.attempt,
         replayed: delivery.replayed,
-        key: if is_stream { String::new() } else { delivery.key.to_string() },
+        key,
         epoch: delivery.epoch,
     }
 }

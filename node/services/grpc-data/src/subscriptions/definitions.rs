@@ -80,6 +80,9 @@ impl SubscriptionsService {
         let existing = existing.map(|it| wire::decode_definition(&it.definition)).transpose()?;
         if let Some(given) = &mut request.definition {
             given.fill_flags(existing.as_ref());
+            if let Some(existing) = &existing {
+                wire::restore_sink_secrets(given, existing);
+            }
             if let Some(existing) = existing.filter(|_| request.keep_omitted_settings) {
                 given.inherit_omitted(existing);
             }
@@ -104,8 +107,13 @@ impl SubscriptionsService {
     pub(super) async fn update_here(
         &self,
         leading: Leading,
-        request: v1::UpdateSubscriptionRequest,
+        mut request: v1::UpdateSubscriptionRequest,
     ) -> Result<v1::UpdateSubscriptionResponse, Status> {
+        if let Some(given) = &mut request.definition
+            && let Some(stored) = leading.member.reader().subscription(&given.name)
+        {
+            wire::restore_sink_secrets(given, &wire::decode_definition(&stored.definition)?);
+        }
         let definition = self.validate(request.definition, false).await?;
         check_level(&leading, &definition)?;
         let expected = Some(request.expected_revision).filter(|revision| *revision > 0);

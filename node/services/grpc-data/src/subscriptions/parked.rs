@@ -9,6 +9,7 @@ use std::sync::Arc;
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_delivery::definition::Definition;
+use reckon_delivery::protected::{ERASED, Protector};
 use reckon_delivery::replay::{self, Overtaking, ReplayPlan, Requested};
 use reckon_engine::engine::{
     JournalEntry, Outcome, Parked, SubscriptionCommand, Unpark, UnparkedEntry,
@@ -41,10 +42,15 @@ impl SubscriptionsService {
         let found = find(&leading.member.reader(), request.subscription.as_ref())?;
         let entries = entries(&leading, &found, from, page_size).await?;
         let next = entries.last().and_then(|last| found.state.parked.first_from(last.version + 1));
+        let name = found.name;
+        let revealing = admission::read_state(&leading.member, leading.deadline, move |reader| {
+            let protector = Protector { reader, subscription: &name };
+            Ok(entries.into_iter().map(|entry| parked_event(entry, protector)).collect())
+        });
         Ok(v1::ListParkedResponse {
             next_page_token: next.map_or_default(|next| next.to_string()),
             parked: found.state.parked.len(),
-            events: entries.into_iter().map(parked_event).collect(),
+            events: revealing.await?,
         })
     }
 
@@ -213,15 +219,20 @@ async fn entries(
     .await
 }
 
-fn parked_event(entry: JournalEntry) -> v1::ParkedEvent {
+fn parked_event(entry: JournalEntry, protector: Protector<'_>) -> v1::ParkedEvent {
+    // A missing master key must not hide the other parked events.
+    let reveal = |stored: &str| match protector.reveal(stored) {
+        Ok(text) => text.unwrap_or_else(|| ERASED.to_owned()),
+        Err(error) => format!("(encrypted: {error})"),
+    };
     let parked = entry.parked;
     v1::ParkedEvent {
         position: parked.position,
         stream_id: parked.stream_id,
         version: parked.version,
         event_type: parked.event_type,
-        key: parked.key,
-        reason: parked.reason,
+        key: reveal(&parked.key),
+        reason: reveal(&parked.reason),
         attempts: parked.attempts,
         parked_at_us: entry.epoch_us,
     }

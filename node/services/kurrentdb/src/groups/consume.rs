@@ -42,6 +42,7 @@ struct Consumer {
     attachment: Attachment,
     /// The client has ended its requests.
     has_left: bool,
+    has_encrypted_events: bool,
 }
 
 /// The connection to one leader. The ids of deliveries are valid only within it.
@@ -100,8 +101,16 @@ pub async fn answer(
         let confirmation = message(Content::Confirmation(api::Text { text: name.full_name() }));
         answers.try_send(Ok(vec![confirmation])).expect("the channel is new");
         task::spawn(
-            Consumer { store: store.clone(), group, open, presenter, attachment, has_left: false }
-                .run(requests, answers),
+            Consumer {
+                store: store.clone(),
+                group,
+                open,
+                presenter,
+                attachment,
+                has_left: false,
+                has_encrypted_events: false,
+            }
+            .run(requests, answers),
         );
         Ok(ReceiverStream::new(receiver).boxed())
     };
@@ -140,7 +149,7 @@ impl Consumer {
                 Err(self.group.name.dropped("has lost this consumer"))
             }
             request = requests.message() => match request {
-                Ok(Some(request)) => self.attachment.settle(request),
+                Ok(Some(request)) => self.settle(request),
                 Ok(None) => {
                     self.has_left = true;
                     Err(self.group.name.dropped("was left by this consumer"))
@@ -171,10 +180,21 @@ impl Consumer {
         }
     }
 
+    /// The store protects a reason with the key of its own event, so it gets none that may quote another encrypted one.
+    fn settle(&mut self, mut request: groups::ConsumeRequest) -> Result<(), Status> {
+        if let Some(FromClient::Nack(nack)) = &mut request.content
+            && (self.presenter.has_encrypted_targets
+                || (self.has_encrypted_events && nack.ids.len() > 1))
+        {
+            "(not kept: it may quote another, encrypted event)".clone_into(&mut nack.reason);
+        }
+        self.attachment.settle(request)
+    }
+
     /// Passes on the settlements that had arrived when the call ended.
     fn settle_rest(&mut self, requests: &mut Streaming<groups::ConsumeRequest>) {
         while let Some(Ok(Some(request))) = futures::FutureExt::now_or_never(requests.message()) {
-            let _ = self.attachment.settle(request);
+            let _ = self.settle(request);
         }
     }
 
@@ -184,6 +204,7 @@ impl Consumer {
             && let Some(v1::Delivery { event: Some(event), id, attempt, .. }) =
                 self.attachment.unsent.pop_front()
         {
+            self.has_encrypted_events |= !event.encryption_key.is_empty();
             let (event, retries) = (Event::of_group(event), Some(attempt.saturating_sub(1)));
             let settled_by = self.presenter.present(&event.fields(), retries, &mut page).await?;
             self.attachment.sent.insert(settled_by, id);

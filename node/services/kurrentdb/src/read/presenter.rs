@@ -20,6 +20,8 @@ pub struct Presenter {
     store: Store,
     /// `None`: the node checks no rights.
     caller: Option<Arc<Caller>>,
+    /// Whether the target of a presented link was encrypted.
+    pub has_encrypted_targets: bool,
     resolves_links: bool,
     has_text_ids: bool,
     view: Option<View>,
@@ -54,6 +56,7 @@ impl Presenter {
         Self {
             store: store.clone(),
             caller: request.extensions().get::<Arc<Caller>>().cloned(),
+            has_encrypted_targets: false,
             resolves_links: resolves_links && !has_names,
             has_text_ids: id_form.is_some_and(|form| form.text.is_some()),
             view,
@@ -69,6 +72,8 @@ impl Presenter {
     ) -> Result<Uuid, Status> {
         let is_resolved = self.resolves_links && stored.event_type == api::LINK_TYPE;
         let target = if is_resolved { Box::pin(self.resolve(stored.data)).await? } else { None };
+        self.has_encrypted_targets |=
+            matches!(&target, Some(Event::Stored(event)) if event.key_id().is_some());
         let of_view = self.view.as_mut().map(|view| view.link_to(stored));
         let (event, link) = match of_view {
             Some(_) if !self.resolves_links => (of_view, None),

@@ -124,7 +124,12 @@ fn without_credentials(url: &str) -> Value {
 fn without_expressions(definition: Option<&v1::LinkDefinition>) -> Value {
     let Some(definition) = definition else { return Value::Null };
     let source = as_text(definition.source.as_ref());
-    json!({"name": definition.name, "source": source, "skip_failed": definition.skip_failed})
+    json!({
+        "name": definition.name,
+        "source": source,
+        "skip_failed": definition.skip_failed,
+        "accept_uncovered": definition.accept_uncovered,
+    })
 }
 
 /// The headers of a sink, and the path of its URL, often contain a secret.

@@ -3,9 +3,12 @@
 mod backups;
 mod calls;
 mod copies;
+mod marker;
 mod master_keys;
+mod parked;
 mod scavenges;
 mod snapshots;
+mod stored_texts;
 mod uncovered;
 mod versions;
 

@@ -5,6 +5,7 @@ mod commands;
 mod headers;
 mod methods;
 mod resources;
+mod sinks;
 
 use reckon_api::v1::streams_client::StreamsClient;
 use reckon_api::{Reason, v1};

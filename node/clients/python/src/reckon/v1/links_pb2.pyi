@@ -21,7 +21,7 @@ LINK_STATUS_STOPPED: LinkStatus
 LINK_STATUS_ERROR: LinkStatus
 
 class LinkDefinition(_message.Message):
-    __slots__ = ("name", "stream_id", "pattern", "all", "filter", "transform", "backfill", "age_ms_max", "events_max", "skip_failed")
+    __slots__ = ("name", "stream_id", "pattern", "all", "filter", "transform", "backfill", "age_ms_max", "events_max", "skip_failed", "accept_uncovered")
     NAME_FIELD_NUMBER: _ClassVar[int]
     STREAM_ID_FIELD_NUMBER: _ClassVar[int]
     PATTERN_FIELD_NUMBER: _ClassVar[int]
@@ -32,6 +32,7 @@ class LinkDefinition(_message.Message):
     AGE_MS_MAX_FIELD_NUMBER: _ClassVar[int]
     EVENTS_MAX_FIELD_NUMBER: _ClassVar[int]
     SKIP_FAILED_FIELD_NUMBER: _ClassVar[int]
+    ACCEPT_UNCOVERED_FIELD_NUMBER: _ClassVar[int]
     name: str
     stream_id: str
     pattern: str
@@ -42,7 +43,8 @@ class LinkDefinition(_message.Message):
     age_ms_max: int
     events_max: int
     skip_failed: bool
-    def __init__(self, name: _Optional[str] = ..., stream_id: _Optional[str] = ..., pattern: _Optional[str] = ..., all: _Optional[bool] = ..., filter: _Optional[str] = ..., transform: _Optional[str] = ..., backfill: _Optional[bool] = ..., age_ms_max: _Optional[int] = ..., events_max: _Optional[int] = ..., skip_failed: _Optional[bool] = ...) -> None: ...
+    accept_uncovered: bool
+    def __init__(self, name: _Optional[str] = ..., stream_id: _Optional[str] = ..., pattern: _Optional[str] = ..., all: _Optional[bool] = ..., filter: _Optional[str] = ..., transform: _Optional[str] = ..., backfill: _Optional[bool] = ..., age_ms_max: _Optional[int] = ..., events_max: _Optional[int] = ..., skip_failed: _Optional[bool] = ..., accept_uncovered: _Optional[bool] = ...) -> None: ...
 
 class Link(_message.Message):
     __slots__ = ("definition", "status", "link_stream", "created_at_us", "next_position", "processed", "skipped", "failed", "last_event_position", "last_event_epoch_us", "last_error", "failed_position")

@@ -369,7 +369,8 @@ export type AggregateRequest = Message<"reckon.v1.AggregateRequest"> & {
   fromSnapshot: boolean;
 
   /**
-   * With `from_snapshot`: considers only snapshots with this schema version.
+   * With `from_snapshot`: considers only snapshots with this schema version. Absent: the latest snapshot is used only if
+   * it has the schema version 1.
    *
    * @generated from field: optional uint32 snapshot_schema_version = 6;
    */
