@@ -4,7 +4,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;
 use kube::core::Duration;
 use schemars::JsonSchema;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize};
 
 use crate::{duration, schema};
 
@@ -24,10 +24,6 @@ pub(crate) const VOLUME_MATCHES_URL: &str = "self.url.startsWith('file:') == has
 /// Five cron fields, a name such as `@daily`, or an interval such as `@every 6h`. This is a rough check; the operator
 /// parses the schedule exactly. The numbers of an interval are too short for an overflow.
 const SCHEDULE_IS_CRON: &str = "self.schedule.matches('^ *([-0-9*/,]+( +[-0-9A-Za-z*/,#?]+){4}|@(yearly|annually|monthly|weekly|daily|midnight|hourly|every +([0-9]{1,5}[smhd])+)) *$')";
-
-/// An empty field would remove the backups that it is meant to keep. `has` takes a null as absent, but the size counts it.
-const KEEP_HAS_NO_NULL: &str =
-    "dyn(self).size() == (has(self.last) ? 1 : 0) + (has(self.within) ? 1 : 0)";
 
 /// When to back up a store, where to, and which backups to keep.
 #[derive(KubeSchema, Serialize, Deserialize, Clone, Debug, PartialEq)]
@@ -125,28 +121,32 @@ fn window_default() -> Duration {
 #[cfg_attr(feature = "cel", x_kube(cel))]
 #[x_kube(
     validation = Rule::new("has(self.last) || has(self.within)")
-        .message("backup.keep must have last, within, or both"),
-    validation = Rule::new(KEEP_HAS_NO_NULL)
-        .message("backup.keep.last or backup.keep.within is empty: set a value, or remove the field")
+        .message("backup.keep must have last, within, or both")
 )]
 pub struct Keep {
     /// Keep this many of the newest backups.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "some_number")]
     #[schemars(range(min = 1, max = 100_000))]
     pub last: Option<i32>,
 
     /// Keep backups that are not older than this, such as `12h` or `30d`; at least 1 minute.
-    #[serde(
-        default,
-        skip_serializing_if = "Option::is_none",
-        deserialize_with = "duration::deserialize_optional"
-    )]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "some_duration")]
     #[schemars(schema_with = "schema::nullable_duration")]
     #[x_kube(
         validation = Rule::new(duration::at_least("1m"))
             .message("backup.keep.within must be at least 1m, such as 12h or 30d")
     )]
     pub within: Option<Duration>,
+}
+
+/// Refuses null, which would remove the backups that the field is meant to keep. Validation rules take null as absent.
+fn some_number<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<i32>, D::Error> {
+    i32::deserialize(deserializer).map(Some)
+}
+
+/// Like [`some_number`].
+fn some_duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Duration>, D::Error> {
+    duration::deserialize(deserializer).map(Some)
 }
 
 /// The backup or increment that a new store starts from: the newest one, unless `position`, `time` or `backupID`

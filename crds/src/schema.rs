@@ -114,7 +114,7 @@ pub fn duration(_: &mut SchemaGenerator) -> Schema {
     json_schema!({ "type": "string", "maxLength": DURATION_LENGTH_MAX })
 }
 
-/// A duration whose null reaches the validation rules. The API server removes the null of any other field first.
+/// A duration whose null reaches the operator. Otherwise the API server would remove it.
 pub fn nullable_duration(generator: &mut SchemaGenerator) -> Schema {
     let mut schema = duration(generator);
     schema.insert("nullable".to_owned(), true.into());

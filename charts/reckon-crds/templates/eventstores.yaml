@@ -324,6 +324,7 @@ spec:
                           Keep backups that are not older than this, such as `12h` or `30d`; at least 1
                           minute.
                         maxLength: 28
+                        nullable: true
                         type: string
                         x-kubernetes-validations:
                         - message: backup.keep.within must be at least 1m, such as 12h or 30d
@@ -494,6 +495,12 @@ spec:
                       description: >-
                         If true, the link is created although its backfill lacks events that were
                         truncated or scavenged.
+                      type: boolean
+                    acceptUncovered:
+                      default: false
+                      description: >-
+                        If true, the transform may copy encrypted data into metadata, type or tags,
+                        which no erasure covers.
                       type: boolean
                     backfill:
                       default: false

@@ -206,6 +206,10 @@ spec:
                     description: >-
                       If true, the rows of deleted, truncated and scavenged events stay. Erasures
                       still clear them.
+                    enum:
+                    - true
+                    - false
+                    nullable: true
                     type: boolean
                   podMetadata:
                     description: Additional labels and annotations for the pods.

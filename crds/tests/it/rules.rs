@@ -220,6 +220,9 @@ fn keep_needs_a_number_or_an_age() {
     check(keep(json!({ "last": 7 })), None);
     check(keep(json!({ "within": "720h" })), None);
     check(keep(json!({ "last": 7, "within": "720h" })), None);
+    for empty in [json!({ "last": 7, "within": null }), json!({ "last": null, "within": "7d" })] {
+        serde_json::from_value::<reckon_crds::Keep>(empty).unwrap_err();
+    }
     check(keep(json!({})), Some("must have last, within, or both"));
     check(keep(json!({ "within": "1s" })), Some("at least 1m"));
 }
