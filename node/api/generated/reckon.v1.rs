@@ -10987,7 +10987,8 @@ pub struct FollowChangesRequest {
     #[prost(string, tag = "2")]
     pub checkpoint: ::prost::alloc::string::String,
     /// As in FollowRequest. UPCAST_FAILED ends the call before the atomic append that has the event. A checkpoint of a call
-    /// with `upcast` implies it, so that a copy of converted events gets no stored forms.
+    /// with `upcast` implies it, so that a copy of converted events gets no stored forms. Without `accept_unconverted`, a
+    /// copy that has stored forms which need an upcast cannot begin with upcasts: UPCAST_FAILED.
     #[prost(bool, tag = "3")]
     pub upcast: bool,
     /// Continue if selected events were removed before the subscription held them for this reader. Otherwise the call ends
@@ -11144,9 +11145,9 @@ pub struct ReaderCheckpoint {
     /// Random, and the same in all checkpoints that follow from one empty checkpoint. 0 before version 0.2.5.
     #[prost(fixed64, tag = "11")]
     pub copy_id: u64,
-    /// The reader has requested upcasts.
-    #[prost(bool, tag = "12")]
-    pub upcast: bool,
+    /// Whether the reader has got upcasts. Absent before version 0.3.0.
+    #[prost(bool, optional, tag = "12")]
+    pub upcast: ::core::option::Option<bool>,
     /// A hash of selector and partition. It is the last field, so a checkpoint that was cut off lacks it.
     #[prost(fixed64, tag = "15")]
     pub selection: u64,

@@ -76,7 +76,7 @@ mod tests {
                 next_epoch_us: large,
             }),
             copy_id: 1,
-            upcast: true,
+            upcast: Some(true),
             selection: 1,
         };
         let text = checkpoint.to_text();

@@ -26,7 +26,8 @@ type FollowChangesRequest struct {
 	// That of the last processed batch. Empty: begin at `start_from` of the subscription.
 	Checkpoint string `protobuf:"bytes,2,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// As in FollowRequest. UPCAST_FAILED ends the call before the atomic append that has the event. A checkpoint of a call
-	// with `upcast` implies it, so that a copy of converted events gets no stored forms.
+	// with `upcast` implies it, so that a copy of converted events gets no stored forms. Without `accept_unconverted`, a
+	// copy that has stored forms which need an upcast cannot begin with upcasts: UPCAST_FAILED.
 	Upcast bool `protobuf:"varint,3,opt,name=upcast,proto3" json:"upcast,omitempty"`
 	// Continue if selected events were removed before the subscription held them for this reader. Otherwise the call ends
 	// with EVENTS_MISSING.
@@ -666,8 +667,8 @@ type ReaderCheckpoint struct {
 	LastListing *HistoryMark `protobuf:"bytes,10,opt,name=last_listing,json=lastListing,proto3" json:"last_listing,omitempty"`
 	// Random, and the same in all checkpoints that follow from one empty checkpoint. 0 before version 0.2.5.
 	CopyId uint64 `protobuf:"fixed64,11,opt,name=copy_id,json=copyId,proto3" json:"copy_id,omitempty"`
-	// The reader has requested upcasts.
-	Upcast bool `protobuf:"varint,12,opt,name=upcast,proto3" json:"upcast,omitempty"`
+	// Whether the reader has got upcasts. Absent before version 0.3.0.
+	Upcast *bool `protobuf:"varint,12,opt,name=upcast,proto3,oneof" json:"upcast,omitempty"`
 	// A hash of selector and partition. It is the last field, so a checkpoint that was cut off lacks it.
 	Selection     uint64 `protobuf:"fixed64,15,opt,name=selection,proto3" json:"selection,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -782,8 +783,8 @@ func (x *ReaderCheckpoint) GetCopyId() uint64 {
 }
 
 func (x *ReaderCheckpoint) GetUpcast() bool {
-	if x != nil {
-		return x.Upcast
+	if x != nil && x.Upcast != nil {
+		return *x.Upcast
 	}
 	return false
 }
@@ -1004,7 +1005,7 @@ const file_reckon_v1_changes_proto_rawDesc = "" +
 	"\x12erasure_checkpoint\x18\x06 \x01(\tH\x00R\x11erasureCheckpoint\x88\x01\x01B\x15\n" +
 	"\x13_erasure_checkpoint\".\n" +
 	"\x14ReportReaderResponse\x12\x16\n" +
-	"\x06shared\x18\x01 \x01(\bR\x06shared\"\x9a\x04\n" +
+	"\x06shared\x18\x01 \x01(\bR\x06shared\"\xaa\x04\n" +
 	"\x10ReaderCheckpoint\x12#\n" +
 	"\rnext_position\x18\x01 \x01(\x04R\fnextPosition\x12\x18\n" +
 	"\ahistory\x18\x02 \x01(\x06R\ahistory\x127\n" +
@@ -1020,9 +1021,10 @@ const file_reckon_v1_changes_proto_rawDesc = "" +
 	"\berasures\x18\t \x01(\v2\x18.reckon.v1.ErasureCursorR\berasures\x129\n" +
 	"\flast_listing\x18\n" +
 	" \x01(\v2\x16.reckon.v1.HistoryMarkR\vlastListing\x12\x17\n" +
-	"\acopy_id\x18\v \x01(\x06R\x06copyId\x12\x16\n" +
-	"\x06upcast\x18\f \x01(\bR\x06upcast\x12\x1c\n" +
-	"\tselection\x18\x0f \x01(\x06R\tselection\"]\n" +
+	"\acopy_id\x18\v \x01(\x06R\x06copyId\x12\x1b\n" +
+	"\x06upcast\x18\f \x01(\bH\x00R\x06upcast\x88\x01\x01\x12\x1c\n" +
+	"\tselection\x18\x0f \x01(\x06R\tselectionB\t\n" +
+	"\a_upcast\"]\n" +
 	"\vHistoryMark\x12\x1a\n" +
 	"\bposition\x18\x01 \x01(\x04R\bposition\x12\x19\n" +
 	"\bepoch_us\x18\x02 \x01(\x04R\aepochUs\x12\x17\n" +
@@ -1114,6 +1116,7 @@ func file_reckon_v1_changes_proto_init() {
 		(*ChangeItem_ErasedKeyId)(nil),
 	}
 	file_reckon_v1_changes_proto_msgTypes[6].OneofWrappers = []any{}
+	file_reckon_v1_changes_proto_msgTypes[8].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{

@@ -102,7 +102,7 @@ use small_state::SmallState;
 pub(crate) use small_state::level_of_state;
 pub use small_state::{
     CorruptState, StateSummary, closed_generation, restored_state, time_of_state,
-    with_location_of_source, with_restore_time, with_retention_of, with_succession_of,
+    with_inherited_locations, with_restore_time, with_retention_of, with_succession_of,
 };
 pub use snapshots::{
     DeletedSnapshots, SNAPSHOTS_STREAM, SaveSnapshot, SnapshotAt, SnapshotChange, SnapshotCommand,

@@ -184,11 +184,11 @@ pub fn with_succession_of(
     Ok(state.encode())
 }
 
-/// Records where the source of a promoted standby has its backups, so that erasures reach their keys.
-pub fn with_location_of_source(state: &[u8], url: &str) -> Result<Bytes, CorruptState> {
+/// Records where the predecessors of a promoted standby have backups, so that erasures reach their keys.
+pub fn with_inherited_locations(state: &[u8], urls: Vec<String>) -> Result<Bytes, CorruptState> {
     let mut state = SmallState::decode(state)?;
     if state.succession.is_some() {
-        state.keys.inherit_location(url);
+        state.keys.inherit_locations(urls);
     }
     Ok(state.encode())
 }

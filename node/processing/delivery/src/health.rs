@@ -9,6 +9,7 @@ use reckon_engine::engine::{AllRead, ReadError, Select, StateReader, Subscriptio
 
 use crate::definition::{Definition, DefinitionError};
 use crate::emitter::Running;
+use crate::protected::{Protector, is_protected};
 use crate::source::{Source, Start};
 
 /// Events that the subscription has not finished processing.
@@ -62,7 +63,11 @@ pub fn lag(
         }
     }
     // One such event must not hide the health of all subscriptions.
-    match count_from(&reader.with_claim(state.claim()), &definition, start, &mut lag) {
+    let counted = count_from(&reader.with_claim(state.claim()), &definition, start, &mut lag);
+    // Without its held keys, no emitter starts.
+    let protector = Protector { reader, subscription: &definition.message.name };
+    let held_key = state.held.keys().find(|it| running.is_none() && is_protected(it));
+    match counted.and_then(|()| held_key.map_or(Ok(()), |it| protector.reveal(it).map(drop))) {
         Ok(()) => Ok(lag),
         Err(ReadError::Select(_)) => Ok(Lag { is_at_least: true, ..lag }),
         Err(ReadError::KeyUnavailable(error)) => {

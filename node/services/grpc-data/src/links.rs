@@ -13,7 +13,6 @@ use reckon_delivery::links::linker::Linker;
 use reckon_delivery::source::Start;
 use reckon_engine::engine::links::{LinkCommand, LinkOutcome, LinkRefusal, LinkState, link_stream};
 use reckon_engine::engine::{Command, FeatureLevel, Outcome, StreamState};
-use reckon_raft::Member;
 use reckon_requests::admission::{Admission, read_state};
 use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::in_flight::InFlight;
@@ -21,7 +20,6 @@ use reckon_requests::leading::{Leading, Router};
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::wire::LinkHalt;
 use reckon_requests::{leader_handlers, outcome_or_status, serve, wire};
-use tokio::time::Instant;
 use tonic::Status;
 
 use crate::gaps::{Gap, link_gaps, subscription_gaps};
@@ -77,17 +75,9 @@ impl LinksService {
         }
     }
 
-    /// Refuses an aggregation over the stream of a link that has stopped or failed before the end of its source.
-    pub async fn check_progress(
-        &self,
-        member: &Member,
-        name: &str,
-        link: &Arc<LinkState>,
-        deadline: Instant,
-    ) -> Result<(), Status> {
-        let counted = Arc::clone(link);
-        let lag = read_state(member, deadline, move |reader| Lag::count(reader, &counted)).await?;
-        let Some(position) = link.next_position.filter(|_| lag.events > 0) else { return Ok(()) };
+    /// Refuses an aggregation that needs the unprocessed events of a link, if that is stopped or has failed.
+    pub async fn check_progress(&self, name: &str, link: &LinkState) -> Result<(), Status> {
+        let position = link.next_position.unwrap_or_default();
         if !link.running {
             return Err(wire::aggregate_of_halted_link(name, LinkHalt::Stopped, position));
         }

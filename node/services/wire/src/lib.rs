@@ -84,7 +84,8 @@ pub use subscription::{
 };
 use tonic::Status;
 pub use upcast::{
-    acceptance_without_upcast, mixed_schema_versions, unknown_schema_versions, upcast_failed,
+    acceptance_without_upcast, copy_has_stored_forms, mixed_schema_versions,
+    unknown_schema_versions, upcast_failed,
 };
 use uuid::Uuid;
 

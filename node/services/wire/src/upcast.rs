@@ -19,6 +19,16 @@ pub fn upcast_failed(Unconverted { event, error }: &Unconverted) -> Status {
     Reason::UpcastFailed.status(message, identify(event).into_iter().chain(step))
 }
 
+/// The refusal of upcasts for a reader of changes that has got `older` without them.
+pub fn copy_has_stored_forms(older: &RecordedEvent) -> Status {
+    let message = format!(
+        "the reader has got {} without its upcast, so its copy would mix two forms; fill a new read model from the \
+         store, or set accept_unconverted",
+        describe(older)
+    );
+    Reason::UpcastFailed.status(message, identify(older))
+}
+
 /// The refusal of a fold or sum that would use `older` beside events of a higher version.
 pub fn mixed_schema_versions(older: &RecordedEvent, highest_version: u32) -> Status {
     let message = format!(

@@ -123,11 +123,14 @@ async fn tidying_spares_lost_events_until_told() {
     let url = S3Server::url();
     let [source, standby] = start_pair(&url, Some(&server)).await;
     let (old, new) = (&source.nodes[0], &standby.nodes[0]);
+    reckon(old, &["key", "encrypt", "--prefix", "user-"]);
+    followed(new, append_and_upload(old, "user-1").await).await;
     refuse_increments(&server);
-    let last = append(old, "lost").await.last_position;
+    let last = append(old, "user-lost").await.last_position;
     let offer = reckon_fails(new, &PROMOTE);
     reckon(new, &["standby", "promote", "--approve-loss", loss_nonce(&offer)]);
     expect_successor(old).await;
+    reckon(new, &["erase", "--stream", "user-1", "--yes"]);
 
     server.release();
     uploaded(old).await;
@@ -150,9 +153,13 @@ async fn erasure_reaches_backups_of_the_predecessor() {
     for stream in ["user-1", "user-2", "user-3"] {
         append_and_upload(old, stream).await;
     }
+    let other = BackupFolder::new();
+    back_up(old, &other.url()).await.expect("a backup");
     switch_to(&standby).await;
     reckon(new, &["erase", "--stream", "user-1", "--yes"]);
-    assert_erased_in_backup(&url, &old_id, &["user-1"], "user-2").await;
+    for url in [&url, &other.url()] {
+        assert_erased_in_backup(url, &old_id, &["user-1"], "user-2").await;
+    }
     back_up(new, &url).await.expect("a backup");
     reckon(new, &["erase", "--stream", "user-2", "--yes"]);
     assert_erased_in_backup(&url, &old_id, &["user-1", "user-2"], "user-3").await;

@@ -22,6 +22,8 @@ async fn every_member_refuses_sum_of_failed_link() {
                 (SUM, "error: has failed at position"),
                 ("aggregate --prefix $link: --include-system --sum total", "error: has failed"),
                 ("aggregate --prefix a --include-system --sum total", ""),
+                (&format!("{SUM} --to 1"), "error: has failed"),
+                (&format!("{SUM} --until now"), "error: has failed"),
                 (&format!("{SUM} --to 0"), ""),
                 (&format!("{SUM} --accept-incomplete"), ""),
             ],

@@ -300,6 +300,8 @@ async fn published_tables_are_not_rebuilt() {
     assert_fails(fixture.catch_up(REBUILD).await, &["RebuildFailed", "publication reports"]);
     assert_eq!(fixture.database.query(TOTALS).await, "order-1=1 user-1=1");
     assert_eq!(fixture.database.query(SCHEMAS).await, "0");
+    let begun = "SELECT count(*) FROM pg_trigger WHERE tgname = 'reckon_note_removal'";
+    assert_eq!(fixture.database.query(begun).await, "0", "the rebuild has not begun");
 
     fixture.database.query("ALTER PUBLICATION reports DROP TABLE model.totals").await;
     fixture.catch_up(REBUILD).await.unwrap();

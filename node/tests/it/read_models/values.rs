@@ -116,3 +116,18 @@ async fn failed_upcast_stops_the_sink_until_corrected() {
     fixture.catch_up("all").await.unwrap();
     assert_eq!(fixture.database.query(AMOUNTS).await, "700", "the table keeps its upcasts");
 }
+
+#[tokio::test]
+async fn stored_forms_get_no_converted_neighbours() {
+    let Some(fixture) = Fixture::start(1, "").await else { return };
+    fixture.reckon("schema create Paid --version 2 --upcast 1={'data':{'n':event.data.n*100}}");
+    fixture.reckon(r#"append a --type Paid --schema-version 2 --data {"n":100}"#);
+    fixture.catch_up("all").await.unwrap();
+    fixture.catch_up("all --upcast").await.expect("no row needs an upcast");
+
+    fixture.database.query("DROP SCHEMA model CASCADE").await;
+    fixture.reckon(r#"append b --type Paid --data {"n":2}"#);
+    fixture.catch_up("all").await.unwrap();
+    super::assert_fails(fixture.catch_up("all --upcast").await, &["UpcastFailed", r#"stream "b""#]);
+    fixture.catch_up("all --upcast --accept-unconverted").await.unwrap();
+}

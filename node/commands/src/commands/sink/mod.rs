@@ -4,6 +4,7 @@ mod batch;
 mod cloud_event;
 mod metrics;
 mod request;
+mod secrets;
 mod span;
 
 use std::net::SocketAddr;

@@ -19,6 +19,7 @@ use tokio::sync::watch;
 
 use super::cloud_event::{CloudEvent, Mode};
 use super::metrics::{Class, Metrics};
+use super::secrets::Secrets;
 use super::span;
 use crate::arguments::header::{Header, basic_authorization};
 use crate::failure::{Failure, innermost_cause};
@@ -48,6 +49,7 @@ type Http = Client<HttpsConnector<Connector>, Full<Bytes>>;
 pub struct Requests {
     target: Target,
     uri: Uri,
+    secrets: Secrets,
     http: Http,
     /// Opens a new connection for every request.
     http_unpooled: Http,
@@ -110,7 +112,16 @@ impl Requests {
         let http = Client::builder(TokioExecutor::new()).build(connector.clone());
         let http_unpooled =
             Client::builder(TokioExecutor::new()).pool_max_idle_per_host(0).build(connector);
-        Ok(Self { target, uri, http, http_unpooled, metrics, gone: watch::Sender::default() })
+        let secrets = Secrets::of(&target.url, &target.headers);
+        Ok(Self {
+            target,
+            uri,
+            secrets,
+            http,
+            http_unpooled,
+            metrics,
+            gone: watch::Sender::default(),
+        })
     }
 
     /// Completes with the sink's answer when the sink is gone permanently.
@@ -172,7 +183,7 @@ impl Requests {
             // The event may have crashed the service, also if the second request cannot connect.
             let answer = answer.map_err(|error| outage(innermost_cause(&error), false))?;
             let (head, body) = answer.into_parts();
-            Ok((head.status, head.headers, read_beginning(body).await))
+            Ok((head.status, head.headers, self.secrets.hide_in(read_beginning(body).await)))
         };
         let (class, settlement) = match tokio::time::timeout(self.target.timeout, answer).await {
             Ok(Ok((StatusCode::GONE, _, answer))) => {

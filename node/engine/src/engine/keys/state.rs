@@ -68,10 +68,10 @@ impl KeyState {
         self.summary.locations = Arc::default();
     }
 
-    /// Registers the location of a predecessor, unless that had no keys.
-    pub fn inherit_location(&mut self, url: &str) {
+    /// Registers the locations of predecessors, unless these had no keys.
+    pub fn inherit_locations(&mut self, urls: Vec<String>) {
         if self.summary.has_keys() {
-            Arc::make_mut(&mut self.summary.locations).insert(url.to_owned());
+            Arc::make_mut(&mut self.summary.locations).extend(urls);
         }
     }
 

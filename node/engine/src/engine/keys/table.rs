@@ -65,6 +65,15 @@ impl KeyTable {
         self.keys.len() >= older.keys.len() && self.keys.iter().zip(&older.keys).all(continues)
     }
 
+    /// Takes over the erasures and rewraps that a successor has made in an earlier state of this page.
+    pub fn inherit_changes(&mut self, changed: &Self) {
+        for (own, other) in self.keys.iter_mut().zip(&changed.keys) {
+            if own.id == other.id && !own.is_erased() {
+                own.clone_from(other);
+            }
+        }
+    }
+
     /// Adds the keys that only an older table has: a new epoch may have lost keys that older backups need. Such a key
     /// becomes erased if this table has erased its name since. A key that either table has erased is erased.
     pub fn merge(&mut self, older: &Self) {

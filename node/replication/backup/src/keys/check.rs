@@ -37,9 +37,13 @@ pub async fn check_keys(
         }
         let Some(store) = store else { continue };
         let give_up = Instant::now() + limits::KEY_CATCH_UP_MAX;
-        for key in keys.iter().filter(|key| key.is_erased()) {
+        'keys: for key in keys.iter().filter(|key| key.is_erased()) {
             // This member may not have applied the erasure yet.
             while store.is_live_key(key.id)? {
+                // A successor erases in this table too.
+                if folder.replacement().await?.is_some() {
+                    break 'keys;
+                }
                 if Instant::now() >= give_up {
                     let what =
                         format!("the key {:?} is erased in it, but not in the store", key.name);

@@ -85,15 +85,25 @@ impl Folder {
         page: u64,
         newest: Option<FoundTable>,
     ) -> Result<OwnPage, BackupError> {
-        let own = self
+        let mut own = self
             .page_since(source, page, newest.as_ref().map_or(0, |(version, _)| version.1))
             .await?;
+        let conflicts = |own: &KeyTable, found: &Version, table: &KeyTable| {
+            table.keys != own.keys && (found.1 >= own.revision() || !own.continues(table))
+        };
+        // A replaced store must still be able to upload the events that its promotion has lost.
+        if let Some((found, Ok(table))) = &newest
+            && conflicts(&own, found, table)
+            && self.replacement().await?.is_some()
+        {
+            own.inherit_changes(table);
+        }
         let mut version = (source.lineage.epoch, own.revision(), fingerprint(&own));
         match newest {
             Some((found, Ok(table))) if table.keys == own.keys => {
                 return Ok(OwnPage { version: found, table, is_new: false });
             }
-            Some((found, Ok(table))) if found.1 >= own.revision() || !own.continues(&table) => {
+            Some((found, Ok(table))) if conflicts(&own, &found, &table) => {
                 return Err(self.other_history("keys"));
             }
             Some((found, Err(error))) => {

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use reckon_engine::engine::keys::Keys;
 use reckon_engine::engine::{
-    with_location_of_source, with_restore_time, with_retention_of, with_succession_of,
+    CorruptState, with_inherited_locations, with_restore_time, with_retention_of,
+    with_succession_of,
 };
 use reckon_engine::storage::{Checkpoint, FORMAT_VERSION, Identity, Origin, Store};
 use reckon_raft::{Member, PeerNode, new_epoch, restored};
@@ -131,7 +133,9 @@ impl Node {
                 .and_then(|it| {
                     with_succession_of(&it, &backed_up.state, &origin.cluster_id, loss_us)
                 })
-                .and_then(|it| with_location_of_source(&it, &url))
+                .and_then(|it| {
+                    with_inherited_locations(&it, self.locations_of_source(&backed_up, url)?)
+                })
                 .map_err(NodeError::failed(BECOME_MEMBER))?;
         }
         checkpoint.state = with_restore_time(&checkpoint.state, now_us)
@@ -140,6 +144,23 @@ impl Node {
             store.install_with_identity(&checkpoint, &identity, &origin).map(drop)
         })
         .await
+    }
+
+    /// The URLs at which the source of this standby has backups with keys.
+    fn locations_of_source(
+        &self,
+        source: &Checkpoint,
+        followed: String,
+    ) -> Result<Vec<String>, CorruptState> {
+        let mut urls = Vec::from_iter(Keys::of_state(&source.state)?.locations().clone());
+        // A sole location is the followed one, which the source may reach by another URL.
+        if urls.len() == 1 {
+            urls.clear();
+        }
+        // The first backup registers this one. If it is another place here, its registration would block that backup.
+        urls.retain(|url| Some(url) != self.options().continuous_backup_url.as_ref());
+        urls.push(followed);
+        Ok(urls)
     }
 
     async fn become_member(&self, identity: Identity) -> Result<Arc<Member>, NodeError> {

@@ -14,9 +14,10 @@ use reckon_base::limits;
 use reckon_base::metrics::ReadKind;
 use reckon_data::aggregate::{Aggregate, Fold, Statistics, Sum};
 use reckon_data::schemas::upcast::Upcaster;
-use reckon_engine::engine::links::link_stream;
+use reckon_delivery::links::lag::Lag;
 use reckon_engine::engine::{Direction, Snapshot};
 use reckon_engine::event::SYSTEM_PREFIX;
+use reckon_raft::Member;
 use reckon_requests::admission::{Admission, read_state};
 use reckon_requests::deadline::StepDeadline;
 use reckon_requests::in_flight::InFlight;
@@ -26,6 +27,7 @@ use reckon_requests::{serve, wire};
 use run::Run;
 use selection::Selection;
 use snapshot::FromSnapshot;
+use tokio::time::Instant;
 use tonic::{Request, Status};
 use versions::SeenVersions;
 
@@ -143,6 +145,37 @@ impl AggregatesService {
         Ok(v1::ListTypesResponse { types, next_page_token })
     }
 
+    /// Refuses an aggregation that lacks the events of a stopped or failed link.
+    async fn check_links(
+        &self,
+        member: &Member,
+        selection: &Selection,
+        consistency: Option<v1::Consistency>,
+        deadline: Instant,
+    ) -> Result<(), Status> {
+        // A read that accepts an older state must not need the leader.
+        let is_current = consistency
+            .and_then(|it| it.kind)
+            .is_none_or(|kind| matches!(kind, v1::consistency::Kind::Linearizable(_)));
+        let selection = selection.clone();
+        let finding = read_state(member, deadline, move |reader| {
+            let mut behind = Vec::new();
+            for (name, link) in reader.links().iter() {
+                if (is_current || !link.running)
+                    && selection.reaches_beyond(reader, name, link)?
+                    && Lag::count(reader, link)?.events > 0
+                {
+                    behind.push((name.to_owned(), Arc::clone(link)));
+                }
+            }
+            Ok(behind)
+        });
+        for (name, link) in finding.await? {
+            self.links.check_progress(&name, &link).await?;
+        }
+        Ok(())
+    }
+
     /// Aggregates the selected events, beginning with the result of `start`.
     async fn aggregate_events<A: Aggregate>(
         &self,
@@ -162,14 +195,8 @@ impl AggregatesService {
         let aggregated = async {
             let _running = self.running.enter()?;
             let (_slot, member) = self.admission.admit_read(consistency, deadline.next()).await?;
-            // A read that accepts an older state must not need the leader.
-            let is_current = consistency
-                .and_then(|it| it.kind)
-                .is_none_or(|kind| matches!(kind, v1::consistency::Kind::Linearizable(_)));
-            for (name, link) in member.reader().links().iter() {
-                if selection.needs_end_of(&link_stream(name)) && (is_current || !link.running) {
-                    self.links.check_progress(&member, name, link, deadline.next()).await?;
-                }
+            if selection.needs_links() {
+                self.check_links(&member, &selection, consistency, deadline.next()).await?;
             }
             let admitted = self
                 .upcasts

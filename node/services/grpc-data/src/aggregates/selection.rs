@@ -6,6 +6,7 @@ use reckon_api::v1;
 use reckon_base::limits;
 use reckon_data::aggregate::StreamSet;
 use reckon_data::schemas::upcast::Upcaster;
+use reckon_engine::engine::links::{LINK_STREAM_PREFIX, LinkState, link_stream};
 use reckon_engine::engine::{Direction, Page, ReadError, RecordedEvent, Select as _, StateReader};
 use reckon_engine::filter::Filter;
 use reckon_requests::admission::Admission;
@@ -19,7 +20,7 @@ use crate::streams::scan::Scan;
 use crate::streams::stream_part::StreamPart;
 
 /// The events that a request selects.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct Selection {
     pub source: Selected,
     pub times: Times,
@@ -85,19 +86,36 @@ impl Selection {
         Ok(Self { source, times, direction, from_snapshot, accept_incomplete })
     }
 
-    /// Whether the aggregation needs the events that will be appended to the stream of a link.
-    pub fn needs_end_of(&self, link_stream: &str) -> bool {
-        let is_selected = match &self.source {
-            Selected::Stream { stream_id, versions } => {
-                stream_id == link_stream && versions.to.is_none()
+    /// Whether the aggregation may need events that a link has not derived yet. May read files.
+    pub fn reaches_beyond(
+        &self,
+        reader: &StateReader,
+        name: &str,
+        link: &LinkState,
+    ) -> Result<bool, ReadError> {
+        let stream = link_stream(name);
+        let ends_later = match &self.source {
+            Selected::Stream { stream_id, .. } if *stream_id != stream => false,
+            Selected::Stream { versions, .. } => {
+                let last = reader.stream(&stream)?.summary().and_then(|it| it.last_version);
+                versions.to.is_none_or(|to| Some(to) > last)
             }
             Selected::Store { positions, filter, include_system } => {
-                let is_ruled_out =
-                    filter.as_ref().is_some_and(|it| it.rules_out_stream(link_stream));
-                *include_system && positions.to.is_none() && !is_ruled_out
+                *include_system
+                    && filter.as_ref().is_none_or(|it| !it.rules_out_stream(&stream))
+                    && positions.to.is_none_or(|to| Some(to) >= link.next_position)
             }
         };
-        is_selected && self.times.until_us.is_none() && !self.accept_incomplete
+        Ok(ends_later && self.times.until_us.is_none_or(|until_us| until_us > link.progress_at_us))
+    }
+
+    /// Whether an event of a link may be selected, and its absence fails the aggregation.
+    pub fn needs_links(&self) -> bool {
+        let has_link = match &self.source {
+            Selected::Stream { stream_id, .. } => stream_id.starts_with(LINK_STREAM_PREFIX),
+            Selected::Store { include_system, .. } => *include_system,
+        };
+        has_link && !self.accept_incomplete
     }
 
     /// Also selects the remaining events that a snapshot includes.

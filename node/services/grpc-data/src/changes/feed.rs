@@ -14,9 +14,9 @@ use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::wire;
 use tonic::Status;
 
-use super::checkpoint;
 use super::events::{Bound, EventQueue};
 use super::losses::Losses;
+use super::{checkpoint, stored_forms};
 
 /// The changes of one call. [`Self::open`] and [`Self::next_batch`] may read files.
 pub struct Feed {
@@ -56,7 +56,10 @@ impl Feed {
             None => v1::ReaderCheckpoint { copy_id, ..checkpoint::first(&member, state) },
             Some(saved) => checkpoint::resume(&member, state, saved)?,
         };
-        checkpoint.upcast = upcasts.is_some();
+        if let Some(upcasts) = upcasts.as_ref().filter(|_| checkpoint.upcast == Some(false)) {
+            stored_forms::check(&member.reader(), &selector, &upcasts.current(), &checkpoint)?;
+        }
+        checkpoint.upcast = Some(upcasts.is_some());
         let losses = Losses::new(
             message.name,
             Arc::clone(&selector),

@@ -42,7 +42,7 @@ impl ChangesService {
         let member = self.admission.open_store()?;
         let stalls = StallGuard::admit(&member, None, deadline).await?;
         catch_up(&member, deadline).await?;
-        let has_converted = checkpoint::parse(&request.checkpoint)?.is_some_and(|it| it.upcast);
+        let has_converted = checkpoint::parse(&request.checkpoint)?.is_some_and(|it| it.upcast());
         let upcasts = self
             .upcasts
             .admit(request.upcast || has_converted, request.accept_unconverted, &member, deadline)

@@ -8,6 +8,7 @@ mod feed;
 mod follow;
 mod losses;
 mod report;
+mod stored_forms;
 
 use std::sync::Arc;
 

@@ -94,7 +94,12 @@ impl SubscriptionsService {
         let is_chosen = |it: &Parked| request.all || positions.contains(&it.position);
         let discarded = self.discard(&leading, &found, &is_chosen).await?;
         if !request.all && !found.state.held.is_empty() {
-            self.replay(&leading, request.subscription.as_ref(), Requested::NONE).await?;
+            let released = self.replay(&leading, request.subscription.as_ref(), Requested::NONE);
+            match released.await {
+                // The emitter releases the held events when it has their master key.
+                Err(status) if Reason::of(&status) == Some(Reason::KeyUnavailable) => {}
+                other => drop(other?),
+            }
         }
         Ok(v1::DiscardParkedResponse { discarded })
     }

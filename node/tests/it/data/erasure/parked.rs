@@ -5,7 +5,7 @@ use reckon_api::client::Client;
 use reckon_api::v1;
 use reckon_testkit::{eventually, reckon, reckon_fails};
 
-use super::{SECRET, start_with_users};
+use super::{SECRET, master_folder, start_with_users};
 use crate::client_calls::{
     TestConsumer, all_events, create, event, events, get, health, stream_version,
 };
@@ -103,4 +103,24 @@ async fn plain_reason_fails_the_erasure() {
     run("erase --stream user-1 --yes");
     run("subscription delete mail --yes");
     reckon(&store.nodes[0], &erase);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn missing_master_key_is_named_and_permits_discards() {
+    let (mut store, client) = start_with_users(1, &[]).await;
+    let mut consumer = consume_by_data(&client).await;
+    let first = consumer.next().await;
+    consumer.park(&first, "broken");
+    parked_texts(&client, 2).await;
+    consumer.close().await;
+    store.nodes[0].kill();
+    std::fs::remove_file(master_folder(&store.nodes[0]).join("key-1")).unwrap();
+    store.nodes[0].start();
+    store.ready().await;
+
+    assert!(parked_texts(&client, 2).await[0][1].contains("master key"));
+    assert!(health(&client).await[0].reason.contains("master key"));
+    let position = first.event.unwrap().position.to_string();
+    reckon(&store.nodes[0], &["subscription", "discard", "mail", "--position", &position, "--yes"]);
+    parked_texts(&client, 1).await;
 }
