@@ -15,6 +15,16 @@ CREATE FUNCTION {work}.reckon_replaced() RETURNS TABLE (classid oid, objid oid, 
        OR old.classid = 'pg_class'::regclass AND pg_partition_root(old.objid)::oid IN (SELECT objid FROM named)
 $$;
 
+-- A subscriber knows a table by its id, so it would ignore the new one.
+CREATE FUNCTION {work}.reckon_check_publications() RETURNS void LANGUAGE sql AS $$
+    SELECT {schema}.reckon_refuse(
+        'the publication %s has tables that would be replaced, and its replicas would miss all later changes and erasures; '
+        'fill a second schema instead, or take the tables out of it, and copy them again after the rebuild',
+        ARRAY(SELECT DISTINCT pubname::text FROM pg_publication_tables
+              JOIN pg_namespace n ON nspname = schemaname JOIN pg_class c ON (relnamespace, relname) = (n.oid, tablename)
+              WHERE (c.tableoid, c.oid) IN (SELECT classid, objid FROM {work}.reckon_replaced())))
+$$;
+
 -- The relations and functions outside the rebuild, at its begin.
 CREATE UNLOGGED TABLE {work}.reckon_functions AS
 SELECT oid AS id, format('%s.%I', pronamespace::regnamespace, proname) AS name, md5(prosrc) AS digest FROM pg_proc
@@ -47,6 +57,7 @@ END $$;
 CREATE FUNCTION {work}.reckon_start(new_digest text) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
     SET CONSTRAINTS ALL IMMEDIATE;
+    PERFORM {work}.reckon_check_publications();
     UPDATE {work}.reckon_relations SET is_replaced = true WHERE id IN (SELECT objid FROM {work}.reckon_replaced());
     PERFORM {work}.reckon_check_isolation('{ShareLock,ShareRowExclusiveLock,ShareUpdateExclusiveLock}');
     PERFORM {schema}.reckon_refuse('the setup changes the function %s outside the rebuild; name it without a schema', ARRAY(

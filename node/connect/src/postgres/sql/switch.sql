@@ -114,13 +114,7 @@ END $$;
 
 -- Refuses to lose what a user has added, or what the new setup still needs.
 CREATE FUNCTION {work}.reckon_check_losses(pairs {work}.reckon_pair[]) RETURNS void LANGUAGE sql AS $$
-    -- A subscriber knows a table by its id, so it would ignore the new one.
-    SELECT {schema}.reckon_refuse(
-        'the publication %s has tables that would be replaced, and its replicas would miss all later changes and erasures; '
-        'fill a second schema instead, or take the tables out of it, and copy them again after the rebuild',
-        ARRAY(SELECT DISTINCT pubname::text FROM pg_publication_tables
-              JOIN pg_namespace n ON nspname = schemaname JOIN pg_class c ON (relnamespace, relname) = (n.oid, tablename)
-              WHERE (c.tableoid, c.oid) IN (SELECT classid, objid FROM unnest(pairs))));
+    SELECT {work}.reckon_check_publications();
     SELECT {schema}.reckon_refuse('the new tables lack %s, which no recorded setup has created; add each to the setup, or drop it', ARRAY(
         SELECT name FROM {schema}.reckon_objects('{schema}'), {schema}.reckon_state
         WHERE parent IN (SELECT objid FROM unnest(pairs) WHERE successor IS NOT NULL)
