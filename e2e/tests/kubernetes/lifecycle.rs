@@ -12,7 +12,6 @@ use reckon_e2e::{
 
 use crate::{
     failures::wait_for_appends,
-    subscriptions::subscription,
     suite::{Fixture, READY_LIMIT, SOON, manifest},
 };
 
@@ -41,16 +40,11 @@ pub async fn invalid_specifications_are_refused_with_a_reason(fixture: Arc<Fixtu
         |peer: &str| manifest("orders", 3, &format!("  networkPolicy: {{clients: [{peer}]}}\n"));
     refused(&client("{podSelector: {matchLabels: {access: true}}}"), "must be of type string")?;
     refused(&client("{namespaceSelector: {team: shop}}"), "matchLabels: Required value")?;
-    let postgres = "  postgres: {urlFrom: {name: a, key: b}, schema: c, keepRemoved: }\n";
-    refused(&subscription("orders", "orders", postgres), "keepRemoved: Unsupported value")?;
     let fractions = "  hibernate: true\n  resources: {requests: {cpu: 0.5}}\n";
     let unreadable = fractions.replace("0.5", "true");
-    let empty = "  backup: {url: 's3://b/p', schedule: '@daily', keep: {last: 1, within: }}\n";
-    for (name, fields, reason) in [
-        ("wrong", unreadable.as_str(), "Unreadable"),
-        ("empty", empty, "Unreadable"),
-        ("right", fractions, "Hibernated"),
-    ] {
+    for (name, fields, reason) in
+        [("wrong", unreadable.as_str(), "Unreadable"), ("right", fractions, "Hibernated")]
+    {
         fixture.kubernetes.apply(&fixture.namespace, &manifest(name, 1, fields))?;
         wait_for_reason(&fixture, name, reason).await?;
     }

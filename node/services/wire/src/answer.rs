@@ -8,6 +8,7 @@ use reckon_engine::engine::{
     SUBSCRIPTIONS_STREAM, SnapshotChange, SnapshotNotice, StreamChange, StreamNotice, StreamPage,
     StreamState, StreamStatus, StreamSummary, SubscriptionNotice,
 };
+use reckon_security::secrets::HIDDEN;
 use tonic::Status;
 use uuid::Uuid;
 
@@ -46,7 +47,7 @@ pub fn event(recorded: &RecordedEvent) -> v1::Event {
     let data = if erased {
         Bytes::new()
     } else if recorded.is_system() && recorded.stream_id() == SUBSCRIPTIONS_STREAM {
-        public_definition(event.data).map_or_default(|it| encode_definition(&it))
+        public_bytes(event.data).unwrap_or_else(|| shared(event.data))
     } else {
         shared(event.data)
     };
@@ -146,6 +147,13 @@ fn subscription_notice(notice: &SubscriptionNotice) -> v1::Notice {
         subscription: public_definition(&notice.definition),
         ..v1::Notice::default()
     }
+}
+
+/// The data of such a notice; `None` if it has no secret, and stays as it is stored.
+fn public_bytes(stored: &[u8]) -> Option<Bytes> {
+    let definition = public_definition(stored)?;
+    let has_secret = definition.sink.as_ref().is_some_and(|sink| sink.url.contains(HIDDEN));
+    has_secret.then(|| encode_definition(&definition))
 }
 
 /// The definition in a notice, whose readers need no right on its subscription.

@@ -1,14 +1,12 @@
-//! Hides what can be secret in the definition of a sink: the password and query of its URL, and its header values.
+//! Hides the password and the query in the URL of a sink.
 
 use reckon_api::v1;
 use reckon_security::secrets::HIDDEN;
 
 /// For a caller that may neither consume nor change the subscription.
 pub fn hide_sink_secrets(definition: &mut v1::SubscriptionDefinition) {
-    let Some(sink) = &mut definition.sink else { return };
-    sink.url = hide_in_url(&sink.url);
-    for value in sink.headers.values_mut() {
-        HIDDEN.clone_into(value);
+    if let Some(sink) = &mut definition.sink {
+        sink.url = hide_in_url(&sink.url);
     }
 }
 
@@ -17,17 +15,10 @@ pub fn restore_sink_secrets(
     definition: &mut v1::SubscriptionDefinition,
     stored: &v1::SubscriptionDefinition,
 ) {
-    let Some((sink, stored)) = definition.sink.as_mut().zip(stored.sink.as_ref()) else { return };
-    if sink.url == hide_in_url(&stored.url) {
+    if let Some((sink, stored)) = definition.sink.as_mut().zip(stored.sink.as_ref())
+        && sink.url == hide_in_url(&stored.url)
+    {
         sink.url.clone_from(&stored.url);
-    }
-    if sink.url != stored.url {
-        return;
-    }
-    for (name, value) in &mut sink.headers {
-        if let Some(secret) = stored.headers.get(name).filter(|_| value == HIDDEN) {
-            value.clone_from(secret);
-        }
     }
 }
 
@@ -52,9 +43,8 @@ fn hide_in_url(url: &str) -> String {
 mod tests {
     use super::*;
 
-    fn with_sink(url: &str, header: &str) -> v1::SubscriptionDefinition {
-        let headers = [("x-key".to_owned(), header.to_owned())].into();
-        let sink = v1::Sink { url: url.to_owned(), headers, ..v1::Sink::default() };
+    fn with_sink(url: &str) -> v1::SubscriptionDefinition {
+        let sink = v1::Sink { url: url.to_owned(), ..v1::Sink::default() };
         v1::SubscriptionDefinition { sink: Some(sink), ..Default::default() }
     }
 
@@ -66,14 +56,14 @@ mod tests {
             ("https://token@a.test?to=a@b", "https://<hidden>@a.test?<hidden>"),
             ("https://token:@a.test/@in", "https://<hidden>@a.test/@in"),
         ] {
-            let stored = with_sink(url, "secret");
+            let stored = with_sink(url);
             let mut read = stored.clone();
             hide_sink_secrets(&mut read);
-            assert_eq!(read, with_sink(shown, HIDDEN));
+            assert_eq!(read, with_sink(shown));
             restore_sink_secrets(&mut read, &stored);
             assert_eq!(read, stored);
 
-            let elsewhere = with_sink(&shown.replace("a.test", "b.test"), HIDDEN);
+            let elsewhere = with_sink(&shown.replace("a.test", "b.test"));
             let mut updated = elsewhere.clone();
             restore_sink_secrets(&mut updated, &stored);
             assert_eq!(updated, elsewhere);
