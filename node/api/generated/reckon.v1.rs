@@ -2808,7 +2808,7 @@ pub mod start_from {
 #[serde(deny_unknown_fields)]
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct Sink {
-    /// `<http://…`> or `<https://…`.> Its password and query, and the values of `headers`, are `<hidden>` in notices, and for
+    /// `<http://…`> or `<https://…`.> Its password and query are `<hidden>` in notices, and for
     /// callers that may neither consume nor change the subscription. An update with these forms keeps the stored values.
     #[prost(string, tag = "1")]
     pub url: ::prost::alloc::string::String,

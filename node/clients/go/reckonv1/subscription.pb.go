@@ -905,7 +905,7 @@ func (*StartFrom_Version) isStartFrom_Kind() {}
 // An HTTP endpoint that receives events as CloudEvents 1.0.
 type Sink struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
-	// `http://…` or `https://…`. Its password and query, and the values of `headers`, are `<hidden>` in notices, and for
+	// `http://…` or `https://…`. Its password and query are `<hidden>` in notices, and for
 	// callers that may neither consume nor change the subscription. An update with these forms keeps the stored values.
 	Url  string   `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
 	Mode SinkMode `protobuf:"varint,2,opt,name=mode,proto3,enum=reckon.v1.SinkMode" json:"mode,omitempty"`

@@ -388,7 +388,7 @@ export const StartFromSchema: GenMessage<StartFrom> = /*@__PURE__*/
  */
 export type Sink = Message<"reckon.v1.Sink"> & {
   /**
-   * `http://…` or `https://…`. Its password and query, and the values of `headers`, are `<hidden>` in notices, and for
+   * `http://…` or `https://…`. Its password and query are `<hidden>` in notices, and for
    * callers that may neither consume nor change the subscription. An update with these forms keeps the stored values.
    *
    * @generated from field: string url = 1;
