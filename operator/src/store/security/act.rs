@@ -75,7 +75,7 @@ pub(crate) async fn apply(context: &Context, seen: &Observation) -> Result<Repor
     observed.users = user_secrets.iter().map(files_of).collect();
     if let Some(foreign) = foreign_secret.as_ref().or(foreign_map.as_ref()) {
         if observed.is_plain(store) {
-            return Ok(Report::of_taken_name(foreign));
+            return Ok(Report::of_taken_name(foreign, mounted.is_some()));
         }
         // Only clients need the `ConfigMap`, so running nodes still get their certificates and grants.
         if foreign_secret.is_some() || observed.stage != Stage::Formed {

@@ -31,6 +31,7 @@ pub struct Report {
     finding: Finding,
     /// A node is about to load the newest files.
     pub is_loading: bool,
+    lacks_files: bool,
 }
 
 impl Report {
@@ -74,7 +75,8 @@ impl Report {
             keep_recent_counters(&mut status, before, observed.now);
         }
         let is_loading = answers.iter().any(|it| it.digest != plan.digest && it.error.is_empty());
-        Self { status: Some(status), finding: judge(store, observed, plan), is_loading }
+        let finding = judge(store, observed, plan);
+        Self { status: Some(status), finding, is_loading, lacks_files: false }
     }
 
     pub(super) fn with_sidecars(mut self, namespaces: Vec<String>) -> Self {
@@ -84,14 +86,15 @@ impl Report {
         self
     }
 
-    /// The report for a plain store that cannot get its files.
-    pub(super) fn of_taken_name(foreign: &Foreign) -> Self {
+    /// The report for a plain store that cannot get new files. Its pods keep earlier ones, because a node that has had
+    /// files does not start without them.
+    pub(super) fn of_taken_name(foreign: &Foreign, has_files: bool) -> Self {
         let message = format!(
             "{} {} exists but does not belong to this store. The store needs this name for its \
              certificates, so it accepts all calls, in plain text. Give the object another name.",
             foreign.kind, foreign.name
         );
-        Self::of_problem(reason::NAME_TAKEN, message)
+        Self { lacks_files: !has_files, ..Self::of_problem(reason::NAME_TAKEN, message) }
     }
 
     /// The report for a paused store. `expiry` is in seconds since 1970 UTC.
@@ -105,13 +108,13 @@ impl Report {
     }
 
     /// Whether pods must start without security files.
-    pub fn lacks_files(&self) -> bool {
-        self.finding.reason == reason::NAME_TAKEN
+    pub const fn lacks_files(&self) -> bool {
+        self.lacks_files
     }
 
     fn of_problem(reason: &'static str, message: String) -> Self {
         let finding = Finding { status: Some(false), reason, message };
-        Self { status: None, finding, is_loading: false }
+        Self { status: None, finding, is_loading: false, lacks_files: false }
     }
 }
 

@@ -106,6 +106,20 @@ async fn taken_name_does_not_stop_plain_store() {
 }
 
 #[tokio::test]
+async fn taken_name_leaves_earlier_files_mounted() {
+    let cluster = Cluster::with(three_replicas()).await;
+    cluster.reconcile_until("the store is ready", Cluster::ready).await;
+    let taken = "/api/v1/namespaces/shop/configmaps/orders-ca";
+    cluster.server.delete(taken);
+    cluster.server.create(taken, json!({ "metadata": { "name": "orders-ca" } }));
+    cluster.step().await;
+    cluster.reconcile_until("the store is ready", Cluster::ready).await;
+    assert_eq!(cluster.reason("Secured"), "NameTaken");
+    let set = cluster.server.get(SET).unwrap().to_string();
+    assert!(set.contains("orders-security"), "a node that has had files needs them to start");
+}
+
+#[tokio::test]
 async fn only_own_sink_account_gets_a_grant() {
     let cluster = Cluster::with(three_replicas()).await;
     cluster.reconcile_until("the pods exist", |it| it.server.get(SET).is_some()).await;
