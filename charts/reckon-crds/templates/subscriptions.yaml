@@ -187,7 +187,9 @@ spec:
                 properties:
                   acceptIncomplete:
                     default: false
-                    description: If true, the sink continues if selected events were removed before it got them.
+                    description: |-
+                      If true, the sink continues if selected events were removed before it got them, or if its selector cannot use a
+                      value.
                     type: boolean
                   acceptUnconverted:
                     description: >-
@@ -203,9 +205,9 @@ spec:
                     type: string
                   keepRemoved:
                     default: false
-                    description: >-
-                      If true, the rows of deleted, truncated and scavenged events stay. Erasures
-                      still clear them.
+                    description: |-
+                      If true, the rows of deleted, truncated and scavenged events stay. Erasures still clear them. The schema then keeps
+                      them for good.
                     enum:
                     - true
                     - false

@@ -40,12 +40,14 @@ pub struct Postgres {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rebuild: Option<bool>,
 
-    /// If true, the rows of deleted, truncated and scavenged events stay. Erasures still clear them.
+    /// If true, the rows of deleted, truncated and scavenged events stay. Erasures still clear them. The schema then keeps
+    /// them for good.
     #[serde(default)]
     #[schemars(schema_with = "crate::schema::strict_flag")]
     pub keep_removed: bool,
 
-    /// If true, the sink continues if selected events were removed before it got them.
+    /// If true, the sink continues if selected events were removed before it got them, or if its selector cannot use a
+    /// value.
     #[serde(default)]
     pub accept_incomplete: bool,
 

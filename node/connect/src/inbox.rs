@@ -22,12 +22,10 @@ pub struct Inbox {
 }
 
 impl Inbox {
-    pub fn open(changes: Changes, notices: Notices) -> Self {
+    pub fn open(changes: Changes, notices: Notices, accepts_incomplete: bool) -> Self {
         let (sender, batches) = mpsc::unbounded_channel();
-        Self {
-            batches,
-            receiving: AbortOnDropHandle::new(tokio::spawn(receive(changes, notices, sender))),
-        }
+        let receiving = tokio::spawn(receive(changes, notices, accepts_incomplete, sender));
+        Self { batches, receiving: AbortOnDropHandle::new(receiving) }
     }
 
     /// Waits for a batch. `None`: the call has broken, and a new one must begin at the saved checkpoint.
@@ -54,6 +52,7 @@ impl Inbox {
 async fn receive(
     mut changes: Changes,
     notices: Notices,
+    accepts_incomplete: bool,
     sender: mpsc::UnboundedSender<Received>,
 ) -> Result<(), Problem> {
     let (memory, mut is_open) = (Arc::new(Semaphore::new(BACKLOG_BYTES_MAX)), false);
@@ -63,6 +62,9 @@ async fn receive(
             Changed::Opened(batch) | Changed::Batch(batch) => batch,
         };
         is_open = true;
+        if !accepts_incomplete {
+            check_selector(&batch)?;
+        }
         notices.examine(&batch);
         let bytes: Option<usize> =
             batch.changes.iter().map(|it| it.kind.as_ref().map(memory_of)).sum();
@@ -81,4 +83,16 @@ async fn receive(
         tokio::task::yield_now().await;
     }
     Ok(())
+}
+
+/// A field that an event lacks is no match. But a value that the selector cannot use may hide an event of the table.
+fn check_selector(batch: &ChangeBatch) -> Result<(), Problem> {
+    let Some(failures) = batch.filter_failures.filter(|it| it.unusable_values() > 0) else {
+        return Ok(());
+    };
+    Err(Cause::EventsMissing.with(format!(
+        "the expression of the selector cannot use a value of an event at or after position {}; fill a new schema from \
+         a subscription whose expression tests the type, or add --accept-incomplete",
+        failures.first_position
+    )))
 }

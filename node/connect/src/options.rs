@@ -59,10 +59,11 @@ pub struct PostgresOptions {
     /// ones, which serve until then.
     #[arg(long, requires = "setup")]
     pub rebuild: bool,
-    /// Keep the rows of deleted, truncated and scavenged events. Erasures still clear them.
+    /// Keep the rows of deleted, truncated and scavenged events. Erasures still clear them. The schema then keeps
+    /// them in all later runs.
     #[arg(long)]
     pub keep_removed: bool,
-    /// Continue if selected events were removed before the sink got them.
+    /// Continue if selected events were removed before the sink got them, or if the selector cannot use a value.
     #[arg(long)]
     pub accept_incomplete: bool,
     /// Convert events to the current schema version of their type. If that fails, the sink stops before the event.

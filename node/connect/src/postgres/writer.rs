@@ -37,6 +37,7 @@ pub struct Writer<'a> {
     until: Until,
     /// The checkpoint in the table, as this writer last saw it.
     saved: String,
+    keeps_removed: bool,
     changes_max: usize,
     /// These positions halve the changes of the last failed statement.
     cuts: [u64; 3],
@@ -70,6 +71,7 @@ impl<'a> Writer<'a> {
             sink,
             until,
             saved: String::new(),
+            keeps_removed: sink.options.keep_removed,
             changes_max: *TRANSACTION_CHANGES.start(),
             cuts: [0; 3],
             halvings: 0,
@@ -105,10 +107,11 @@ impl<'a> Writer<'a> {
         if !self.watch(&database, database.has_table("checkpoint")).await? {
             // A misspelt subscription or a missing right must leave no schema behind.
             self.saved.clear();
+            self.keeps_removed = self.sink.options.keep_removed;
             self.open_inbox().next().await?;
         }
         self.watch(&database, setup::ensure_tables(&database, &self.sink.setup)).await?;
-        self.watch(&database, self.note_options(&database)).await?;
+        self.keeps_removed = self.watch(&database, self.record_keeping(&database)).await?;
         loop {
             self.saved = self.read_checkpoint(&database).await?;
             let is_fenced = match self.follow(&database).await {
@@ -128,18 +131,17 @@ impl<'a> Writer<'a> {
         }
     }
 
-    async fn note_options(&self, database: &Database) -> Result<(), Problem> {
+    /// Returns whether the schema keeps removed events. It never stops that, because it may have their only copy.
+    async fn record_keeping(&self, database: &Database) -> Result<bool, Problem> {
         let Database { client, schema, .. } = database;
-        let keeps = self.sink.options.keep_removed;
-        let record = format!(
-            "UPDATE {schema}.reckon_state SET keeps_removed = {keeps} WHERE keeps_removed <> {keeps}"
-        );
-        if client.execute_typed(&record, &[]).await? > 0 && !keeps {
-            tracing::warn!(
-                "the schema was filled with --keep-removed, which is off now: kept rows stay until the next removal in their stream"
+        if self.sink.options.keep_removed {
+            let record = format!(
+                "UPDATE {schema}.reckon_state SET keeps_removed = true WHERE NOT keeps_removed"
             );
+            client.execute_typed(&record, &[]).await?;
         }
-        Ok(())
+        let find = format!("SELECT FROM {schema}.reckon_state WHERE keeps_removed");
+        Ok(client.execute_typed(&find, &[]).await? > 0)
     }
 
     /// Waits while another sink advances.
@@ -174,9 +176,9 @@ impl<'a> Writer<'a> {
             upcast: options.upcast,
             accept_unconverted: options.accept_unconverted,
             accept_incomplete: options.accept_incomplete,
-            keep_removed: options.keep_removed,
+            keep_removed: self.keeps_removed,
         };
-        Inbox::open(store.follow_changes(request), notices.clone())
+        Inbox::open(store.follow_changes(request), notices.clone(), options.accept_incomplete)
     }
 
     async fn follow(&mut self, database: &Database) -> Result<(), Interruption> {
@@ -270,7 +272,7 @@ impl<'a> Writer<'a> {
             };
             let size = chunk.changes.len();
             let started = Instant::now();
-            let applying = rows.apply(chunk.changes, self.sink.options.keep_removed, meanwhile);
+            let applying = rows.apply(chunk.changes, self.keeps_removed, meanwhile);
             let applied = self.watch(database, applying).await;
             events += applied.map_err(|problem| self.locate(problem, positions))?;
             self.changes_max = adapt_size(self.changes_max, size, started.elapsed(), self.overhead);

@@ -6,6 +6,7 @@ use super::crashes::change_streams;
 use super::{Fixture, SLEEPING, append, assert_fails, event};
 
 const REBUILD: &str = "all --rebuild";
+const BEGUN: &str = "SELECT count(*) FROM pg_trigger WHERE tgname = 'reckon_note_removal'";
 const SCHEMAS: &str = "SELECT count(*) FROM pg_namespace WHERE nspname ^@ 'reckon'";
 const TOTALS: &str =
     "SELECT string_agg(stream || '=' || total, ' ' ORDER BY stream) FROM public.sums";
@@ -292,6 +293,15 @@ async fn rebuild_mends_stopped_sink_of_first_version() {
 }
 
 #[tokio::test]
+async fn obstacle_of_the_switch_is_named_first() {
+    let Some(fixture) = start_filled("").await else { return };
+    fixture.database.query("CREATE POLICY mine ON model.totals USING (false)").await;
+    fixture.write("setup.sql", &totals(100, "NULL"));
+    assert_fails(fixture.catch_up(REBUILD).await, &["RebuildFailed", "policy mine on totals"]);
+    assert_eq!(fixture.database.query(BEGUN).await, "0", "the rebuild has not begun");
+}
+
+#[tokio::test]
 async fn published_tables_are_not_rebuilt() {
     let Some(fixture) = start_filled("").await else { return };
     fixture.database.query("CREATE PUBLICATION reports FOR TABLE model.totals").await;
@@ -300,8 +310,7 @@ async fn published_tables_are_not_rebuilt() {
     assert_fails(fixture.catch_up(REBUILD).await, &["RebuildFailed", "publication reports"]);
     assert_eq!(fixture.database.query(TOTALS).await, "order-1=1 user-1=1");
     assert_eq!(fixture.database.query(SCHEMAS).await, "0");
-    let begun = "SELECT count(*) FROM pg_trigger WHERE tgname = 'reckon_note_removal'";
-    assert_eq!(fixture.database.query(begun).await, "0", "the rebuild has not begun");
+    assert_eq!(fixture.database.query(BEGUN).await, "0", "the rebuild has not begun");
 
     fixture.database.query("ALTER PUBLICATION reports DROP TABLE model.totals").await;
     fixture.catch_up(REBUILD).await.unwrap();

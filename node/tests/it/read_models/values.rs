@@ -77,14 +77,14 @@ async fn texts_stay_values_and_odd_json_becomes_bytes() {
 }
 
 #[tokio::test]
-async fn altered_events_and_options_give_notices() {
+async fn altered_events_give_notices() {
     let Some(fixture) = Fixture::start(1, "").await else { return };
-    assert!(!fixture.read_log("all --keep-removed").await.contains("WARN"));
+    assert!(!fixture.read_log("all").await.contains("WARN"));
     fixture.reckon(r#"append a --type Paid --data {"note":"secret\u0000","total":12}"#);
     fixture.reckon(r#"schema create Paid --version 2 --upcast 1={"data":{"n":event.data.absent}}"#);
     append(&fixture.store.connect(), &["b"], &[event("1e999999")]).await;
     let log = fixture.read_log("all --upcast --accept-unconverted").await;
-    for notice in ["JsonRepaired", "JsonRefused", "UpcastFailed", "--keep-removed"] {
+    for notice in ["JsonRepaired", "JsonRefused", "UpcastFailed"] {
         assert!(log.contains(notice), "{notice}: {log}");
     }
     assert_eq!(
@@ -130,4 +130,31 @@ async fn stored_forms_get_no_converted_neighbours() {
     fixture.catch_up("all").await.unwrap();
     super::assert_fails(fixture.catch_up("all --upcast").await, &["UpcastFailed", r#"stream "b""#]);
     fixture.catch_up("all --upcast --accept-unconverted").await.unwrap();
+}
+
+#[tokio::test]
+async fn kept_rows_stay_without_the_option() {
+    let Some(fixture) = Fixture::start(1, "").await else { return };
+    fixture.reckon("append a --type Paid --data 1");
+    fixture.catch_up("all --keep-removed").await.unwrap();
+    fixture.reckon("stream delete a --yes");
+    fixture.catch_up("all").await.unwrap();
+    assert_eq!(fixture.database.query("SELECT count(*) FROM model.events").await, "1");
+}
+
+#[tokio::test]
+async fn unusable_value_in_selector_stops_the_sink() {
+    const ROWS: &str = "SELECT count(*) FROM model.events";
+    let Some(fixture) = Fixture::start(1, "").await else { return };
+    fixture.reckon("subscription create large --expression event.data.total>100");
+    fixture.reckon(r#"append a --type Paid --data {"total":120}"#);
+    fixture.reckon("append a --type Noted --data {}");
+    fixture.catch_up("large").await.expect("a missing field is no match");
+
+    fixture.reckon(r#"append a --type Paid --data {"total":"129.5"}"#);
+    fixture.reckon(r#"append a --type Paid --data {"total":130}"#);
+    super::assert_fails(fixture.catch_up("large").await, &["EventsMissing", "cannot use a value"]);
+    assert_eq!(fixture.database.query(ROWS).await, "1");
+    fixture.catch_up("large --accept-incomplete").await.unwrap();
+    assert_eq!(fixture.database.query(ROWS).await, "2");
 }

@@ -77,8 +77,9 @@ BEGIN
     -- A rehearsal names the obstacles of the switch before the replay. The switch itself checks them again.
     BEGIN
         PERFORM {work}.reckon_exchange();
-        RAISE SQLSTATE 'RK000';
-    EXCEPTION WHEN SQLSTATE 'RK000' OR lock_not_available THEN NULL;
+        -- A code that ends in 000 would catch its whole class, and with it the refusals.
+        RAISE SQLSTATE 'RK101';
+    EXCEPTION WHEN SQLSTATE 'RK101' OR lock_not_available THEN NULL;
     END;
 END $$;
 
