@@ -103,7 +103,8 @@ async fn serve(
     let client_port = acceptor::accept(client_port, Side::Clients, &security);
     let memory_limit = memory.limit().unwrap_or(u64::MAX);
     let archives = open_location("archive.url", &config.archive.url, &config)?;
-    open_location("backup.continuous_url", &config.backup.continuous_url, &config)?;
+    let backups = open_location("backup.continuous_url", &config.backup.continuous_url, &config)?;
+    let locations = archives.iter().cloned().chain(backups).collect();
     let environment = Environment {
         dial: Arc::new(security.clone()),
         memory: Arc::new(memory),
@@ -121,7 +122,7 @@ async fn serve(
     let options = |disk| {
         node_options(&config, &metrics, environment, security, found.discovery, disk, memory_limit)
     };
-    let opening = open_node(&config, memory_limit, options, upkeep.clone());
+    let opening = open_node(&config, locations, memory_limit, options, upkeep.clone());
     let node = tokio::select! {
         opened = opening.or_else(|error| give_up_volume(lost, error)) => opened?,
         // No request was served yet; the next start replays the log again.
@@ -140,7 +141,8 @@ async fn serve(
         Arc::new(probes.clone()),
         closed.clone(),
     ));
-    let peers = raft.spawn(server::peers(peer_port, node.clone(), closed.clone()));
+    let peers =
+        raft.spawn(server::peers(peer_port, node.clone(), archives.clone(), closed.clone()));
     reckon_member::keys::folder::watch(&config.encryption.master_keys_dir, &node, &metrics).await;
     let (health, health_service) = tonic_health::server::health_reporter();
     let clients = tokio::spawn(server::clients(
@@ -158,16 +160,7 @@ async fn serve(
         task::spawn_on(&upkeep, running);
     }
     start_formation(&config.formation, &node, &upkeep);
-    tracing::info!(
-        version = env!("CARGO_PKG_VERSION"),
-        volume_id = node.volume_id(),
-        client = %config.listen.client,
-        peer = %config.listen.peer,
-        http = %config.listen.http,
-        open_files_max = open_files,
-        client_connections_max = admitted_max,
-        "the node has started"
-    );
+    log_start(&config, &node, open_files, admitted_max);
 
     let ended = shutdown::wait(&node, &mut signals).await;
     let until = Instant::now() + Duration::from_millis(config.shutdown.drain_ms);
@@ -186,19 +179,30 @@ async fn serve(
     ended
 }
 
+fn log_start(config: &Config, node: &Node, open_files: u64, admitted_max: usize) {
+    tracing::info!(
+        version = env!("CARGO_PKG_VERSION"),
+        volume_id = node.volume_id(),
+        client = %config.listen.client,
+        peer = %config.listen.peer,
+        http = %config.listen.http,
+        open_files_max = open_files,
+        client_connections_max = admitted_max,
+        "the node has started"
+    );
+}
+
 /// Closes the store's folders of archives and of the continuous backup to other users.
-fn close_locations(config: &Config, store: &Store) -> anyhow::Result<()> {
-    let Some(identity) = store.identity() else { return Ok(()) };
-    let archives = open_location("archive.url", &config.archive.url, config)?;
-    let backups = open_location("backup.continuous_url", &config.backup.continuous_url, config)?;
-    for location in archives.into_iter().chain(backups) {
+fn close_locations(locations: &[Repository], store: &Store) {
+    let Some(identity) = store.identity() else { return };
+    for location in locations {
         location.folder(&identity.cluster_id).close_to_other_users();
     }
-    Ok(())
 }
 
 async fn open_node(
     config: &Config,
+    locations: Vec<Repository>,
     memory: u64,
     options: impl FnOnce(Arc<dyn Disk>) -> node::Options,
     upkeep: Handle,
@@ -208,7 +212,7 @@ async fn open_node(
     let mut options = options(disk);
     exposure::protect_data(&config.node.data_dir, options.security.current().is_some())
         .context("the data folder cannot record that it is secured")?;
-    close_locations(config, &store)?;
+    close_locations(&locations, &store);
     options.member.log.is_copy = new_place.is_some();
     let node = Node::open(options, store, upkeep).await.context("the node cannot start")?;
     check_role(&node)?;

@@ -7,6 +7,7 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use reckon_api::connect::Coalesced;
 use reckon_api::connect::limits::EARLY_CANCELS_MAX;
 use reckon_api::v1;
+use reckon_backup::Repository;
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 pub use reckon_grpc_data::Options as DataOptions;
@@ -43,6 +44,7 @@ pub struct Options {
 pub async fn peers<C>(
     incoming: impl Stream<Item = io::Result<C>>,
     node: Node,
+    archives: Option<Repository>,
     stop: CancellationToken,
 ) -> anyhow::Result<()>
 where
@@ -54,7 +56,7 @@ where
         .http2_max_pending_accept_reset_streams(Some(EARLY_CANCELS_MAX))
         .initial_stream_window_size(limits::PEER_WINDOW_BYTES)
         .initial_connection_window_size(limits::PEER_WINDOW_BYTES)
-        .add_routes(reckon_grpc_admin::peer_routes(node))
+        .add_routes(reckon_grpc_admin::peer_routes(node, archives))
         .serve_with_incoming_shutdown(incoming, stop.cancelled_owned())
         .await?;
     Ok(())

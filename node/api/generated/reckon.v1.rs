@@ -429,8 +429,7 @@ pub struct KeyLocation {
     /// Why the copy may still contain erased keys. Empty: its current objects contain none.
     #[prost(string, tag = "2")]
     pub problem: ::prost::alloc::string::String,
-    /// The objects have version ids, so the bucket may keep erased keys in old versions. True for a bucket with versioning
-    /// or an object lock, and for every bucket of Google Cloud Storage.
+    /// The bucket keeps old versions of its objects, which may have erased keys: it has versioning or an object lock.
     #[prost(bool, tag = "3")]
     pub versioned: bool,
 }
@@ -448,7 +447,8 @@ pub struct ForgetLocationResponse {
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct EraseRequest {
-    /// Succeeds although data of the key's streams stays readable, or was not examined. `uncovered` then names it.
+    /// Succeeds although data of the key's streams stays readable, or was not examined. `uncovered` then names it. Also
+    /// accepts that a backup location keeps the key in old versions, or in the backups from which this store was restored.
     #[prost(bool, tag = "3")]
     pub accept_uncovered: bool,
     /// Required.
@@ -492,7 +492,7 @@ pub struct EraseResponse {
     /// False: a node before version 0.2.3 has answered. It examines less, and names nothing in `uncovered`.
     #[prost(bool, tag = "7")]
     pub examined: bool,
-    /// The URLs of the backup locations that may keep the key in old versions of objects: see `KeyLocation.versioned`.
+    /// Only with `accept_uncovered`: the URLs of the backup locations that may keep the key in old versions of objects.
     /// Their current objects no longer have it.
     #[prost(string, repeated, tag = "8")]
     pub versioned_locations: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -2844,7 +2844,8 @@ pub struct Sink {
         deserialize_with = "crate::json::read_optional"
     )]
     pub concurrency: u32,
-    /// Sent with every request. Do not put secrets here: the definition is stored in the replicated log.
+    /// Sent with every request. Do not put secrets here: the definition is stored in the replicated log. A caller that may
+    /// only list the subscription gets `<hidden>` for each value, and an update with it keeps the stored one.
     #[prost(btree_map = "string, string", tag = "6")]
     #[serde(
         default,
@@ -10987,8 +10988,8 @@ pub struct FollowChangesRequest {
     #[prost(string, tag = "2")]
     pub checkpoint: ::prost::alloc::string::String,
     /// As in FollowRequest. UPCAST_FAILED ends the call before the atomic append that has the event. A checkpoint of a call
-    /// with `upcast` implies it, so that a copy of converted events gets no stored forms. Without `accept_unconverted`, a
-    /// copy that has stored forms which need an upcast cannot begin with upcasts: UPCAST_FAILED.
+    /// with `upcast` implies it, so that a copy of converted events gets no stored forms. Without `accept_unconverted`, the
+    /// call also fails if the copy has an event whose data the current upcasts would change, as after a new step.
     #[prost(bool, tag = "3")]
     pub upcast: bool,
     /// Continue if selected events were removed before the subscription held them for this reader. Otherwise the call ends
@@ -11148,6 +11149,9 @@ pub struct ReaderCheckpoint {
     /// Whether the reader has got upcasts. Absent before version 0.3.0.
     #[prost(bool, optional, tag = "12")]
     pub upcast: ::core::option::Option<bool>,
+    /// With `upcast`: its events have the forms of the schema versions that were registered up to this time.
+    #[prost(uint64, tag = "13")]
+    pub schemas_until_us: u64,
     /// A hash of selector and partition. It is the last field, so a checkpoint that was cut off lacks it.
     #[prost(fixed64, tag = "15")]
     pub selection: u64,
@@ -13321,6 +13325,19 @@ pub struct GetCheckpointResponse {
     pub history: ::prost::alloc::vec::Vec<EntryMark>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FindArchiveObjectRequest {
+    /// Its store and epoch have written the object.
+    #[prost(message, optional, tag = "1")]
+    pub envelope: ::core::option::Option<Envelope>,
+    #[prost(string, tag = "2")]
+    pub id: ::prost::alloc::string::String,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct FindArchiveObjectResponse {
+    #[prost(bool, tag = "1")]
+    pub found: bool,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ReportKeysRequest {
     #[prost(message, optional, tag = "1")]
     pub envelope: ::core::option::Option<Envelope>,
@@ -13771,6 +13788,24 @@ pub mod peer_client {
                     .await?,
             )
         }
+        /// Looks for an object that the leader has written to a `file://` folder of archives. Fails without an `archive.url`.
+        pub async fn find_archive_object(
+            &mut self,
+            request: impl tonic::IntoRequest<super::FindArchiveObjectRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindArchiveObjectResponse>,
+            tonic::Status,
+        > {
+            let request = request.into_request().map(crate::calls::codec::outgoing);
+            crate::calls::client::decode(
+                crate::calls::client::unary(
+                        &mut self.inner,
+                        request,
+                        "/reckon.v1.Peer/FindArchiveObject",
+                    )
+                    .await?,
+            )
+        }
         /// Returns the incarnation of the store, and creates one first if there is none. Only the leader answers.
         pub async fn get_incarnation(
             &mut self,
@@ -13937,6 +13972,14 @@ pub mod peer_server {
             &self,
             request: tonic::Request<super::AddKeyLocationRequest>,
         ) -> std::result::Result<tonic::Response<super::Empty>, tonic::Status>;
+        /// Looks for an object that the leader has written to a `file://` folder of archives. Fails without an `archive.url`.
+        async fn find_archive_object(
+            &self,
+            request: tonic::Request<super::FindArchiveObjectRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::FindArchiveObjectResponse>,
+            tonic::Status,
+        >;
         /// Returns the incarnation of the store, and creates one first if there is none. Only the leader answers.
         async fn get_incarnation(
             &self,
@@ -14177,6 +14220,14 @@ pub mod peer_server {
                 "/reckon.v1.Peer/AddKeyLocation" => {
                     settings
                         .unary(req, &self.inner, |it, req| T::add_key_location(it, req))
+                }
+                "/reckon.v1.Peer/FindArchiveObject" => {
+                    settings
+                        .unary(
+                            req,
+                            &self.inner,
+                            |it, req| T::find_archive_object(it, req),
+                        )
                 }
                 "/reckon.v1.Peer/GetIncarnation" => {
                     settings

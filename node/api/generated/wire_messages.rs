@@ -92,6 +92,8 @@ crate::wire_messages! {
     FenceResponse,
     FetchFileRequest,
     FetchFileResponse,
+    FindArchiveObjectRequest,
+    FindArchiveObjectResponse,
     FollowBackupsRequest,
     FollowBackupsResponse,
     FollowChangesRequest,

@@ -77,6 +77,7 @@ mod tests {
             }),
             copy_id: 1,
             upcast: Some(true),
+            schemas_until_us: large,
             selection: 1,
         };
         let text = checkpoint.to_text();

@@ -195,7 +195,8 @@ reasons! {
     /// The key is erased in the store, but may remain at a backup location, or its streams are not examined yet. The
     /// store keeps trying; repeat the request until it succeeds.
     ErasureIncomplete = "ERASURE_INCOMPLETE", Unavailable;
-    /// The node has no archive URL; set `archive.url` on all members. No event was removed.
+    /// The node has no archive URL, or the voters do not share its folder; set `archive.url` to one location on all
+    /// members. No event was removed.
     ArchiveNotConfigured = "ARCHIVE_NOT_CONFIGURED", FailedPrecondition;
     /// The object store of the archives refused a request or did not answer, or a new archive failed its verification.
     /// No event was removed without an archive.
@@ -244,8 +245,9 @@ reasons! {
     /// A later attempt of the call has already arrived, so this one was not executed; `attempt` and `latest` are their
     /// numbers.
     AttemptSuperseded = "ATTEMPT_SUPERSEDED", Aborted;
-    /// The key is erased, but its streams have readable data without a key or with another one, or no rule names them;
-    /// remove that data and repeat the request, or set `accept_uncovered`.
+    /// The key is erased, but its streams have readable data without a key or with another one, or no rule names them,
+    /// or a backup location keeps the key in old versions or in the backups of another store; remove that data and
+    /// repeat the request, or set `accept_uncovered`.
     DataUncovered = "DATA_UNCOVERED", FailedPrecondition;
     /// A scavenge has removed what it may, but selected events remain; a dry run names them, and `accept_kept` accepts
     /// them.

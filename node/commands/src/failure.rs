@@ -364,6 +364,12 @@ pub fn hint_for(error: &Error) -> Option<String> {
             Reason::BackupForeign if error.value("own").is_some() => {
                 "choose another prefix: this one has the backups of another store"
             }
+            Reason::DataUncovered if error.value("url").is_some() => {
+                "afterwards, repeat the command with --accept-uncovered"
+            }
+            Reason::DataUncovered if error.value("cluster_id").is_some() => {
+                "`reckon backup list` with --cluster-id shows the backups of that store"
+            }
             Reason::TlsRequired if error.value("proxy").is_some() => {
                 "give the sidecar or gateway the CA certificates of the store"
             }

@@ -133,6 +133,13 @@ impl Peer for OldNode {
         unanswered()
     }
 
+    async fn find_archive_object(
+        &self,
+        _request: Request<v1::FindArchiveObjectRequest>,
+    ) -> Result<Response<v1::FindArchiveObjectResponse>, Status> {
+        unanswered()
+    }
+
     async fn add_key_location(
         &self,
         _request: Request<v1::AddKeyLocationRequest>,

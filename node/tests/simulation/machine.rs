@@ -441,7 +441,8 @@ impl Machines {
     }
 
     async fn serve(&self, name: &str, node: Node, stop: CancellationToken) -> anyhow::Result<()> {
-        let peers = server::peers(listen(name, PEER_PORT).await?, node.clone(), stop.clone());
+        let peer_port = listen(name, PEER_PORT).await?;
+        let peers = server::peers(peer_port, node.clone(), self.archives.clone(), stop.clone());
         let (_reporter, health) = tonic_health::server::health_reporter();
         let clients = server::clients(
             listen(name, CLIENT_PORT).await?,

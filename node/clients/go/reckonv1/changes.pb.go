@@ -26,8 +26,8 @@ type FollowChangesRequest struct {
 	// That of the last processed batch. Empty: begin at `start_from` of the subscription.
 	Checkpoint string `protobuf:"bytes,2,opt,name=checkpoint,proto3" json:"checkpoint,omitempty"`
 	// As in FollowRequest. UPCAST_FAILED ends the call before the atomic append that has the event. A checkpoint of a call
-	// with `upcast` implies it, so that a copy of converted events gets no stored forms. Without `accept_unconverted`, a
-	// copy that has stored forms which need an upcast cannot begin with upcasts: UPCAST_FAILED.
+	// with `upcast` implies it, so that a copy of converted events gets no stored forms. Without `accept_unconverted`, the
+	// call also fails if the copy has an event whose data the current upcasts would change, as after a new step.
 	Upcast bool `protobuf:"varint,3,opt,name=upcast,proto3" json:"upcast,omitempty"`
 	// Continue if selected events were removed before the subscription held them for this reader. Otherwise the call ends
 	// with EVENTS_MISSING.
@@ -669,6 +669,8 @@ type ReaderCheckpoint struct {
 	CopyId uint64 `protobuf:"fixed64,11,opt,name=copy_id,json=copyId,proto3" json:"copy_id,omitempty"`
 	// Whether the reader has got upcasts. Absent before version 0.3.0.
 	Upcast *bool `protobuf:"varint,12,opt,name=upcast,proto3,oneof" json:"upcast,omitempty"`
+	// With `upcast`: its events have the forms of the schema versions that were registered up to this time.
+	SchemasUntilUs uint64 `protobuf:"varint,13,opt,name=schemas_until_us,json=schemasUntilUs,proto3" json:"schemas_until_us,omitempty"`
 	// A hash of selector and partition. It is the last field, so a checkpoint that was cut off lacks it.
 	Selection     uint64 `protobuf:"fixed64,15,opt,name=selection,proto3" json:"selection,omitempty"`
 	unknownFields protoimpl.UnknownFields
@@ -787,6 +789,13 @@ func (x *ReaderCheckpoint) GetUpcast() bool {
 		return *x.Upcast
 	}
 	return false
+}
+
+func (x *ReaderCheckpoint) GetSchemasUntilUs() uint64 {
+	if x != nil {
+		return x.SchemasUntilUs
+	}
+	return 0
 }
 
 func (x *ReaderCheckpoint) GetSelection() uint64 {
@@ -1005,7 +1014,7 @@ const file_reckon_v1_changes_proto_rawDesc = "" +
 	"\x12erasure_checkpoint\x18\x06 \x01(\tH\x00R\x11erasureCheckpoint\x88\x01\x01B\x15\n" +
 	"\x13_erasure_checkpoint\".\n" +
 	"\x14ReportReaderResponse\x12\x16\n" +
-	"\x06shared\x18\x01 \x01(\bR\x06shared\"\xaa\x04\n" +
+	"\x06shared\x18\x01 \x01(\bR\x06shared\"\xd4\x04\n" +
 	"\x10ReaderCheckpoint\x12#\n" +
 	"\rnext_position\x18\x01 \x01(\x04R\fnextPosition\x12\x18\n" +
 	"\ahistory\x18\x02 \x01(\x06R\ahistory\x127\n" +
@@ -1022,7 +1031,8 @@ const file_reckon_v1_changes_proto_rawDesc = "" +
 	"\flast_listing\x18\n" +
 	" \x01(\v2\x16.reckon.v1.HistoryMarkR\vlastListing\x12\x17\n" +
 	"\acopy_id\x18\v \x01(\x06R\x06copyId\x12\x1b\n" +
-	"\x06upcast\x18\f \x01(\bH\x00R\x06upcast\x88\x01\x01\x12\x1c\n" +
+	"\x06upcast\x18\f \x01(\bH\x00R\x06upcast\x88\x01\x01\x12(\n" +
+	"\x10schemas_until_us\x18\r \x01(\x04R\x0eschemasUntilUs\x12\x1c\n" +
 	"\tselection\x18\x0f \x01(\x06R\tselectionB\t\n" +
 	"\a_upcast\"]\n" +
 	"\vHistoryMark\x12\x1a\n" +

@@ -1266,8 +1266,7 @@ type KeyLocation struct {
 	Url   string                 `protobuf:"bytes,1,opt,name=url,proto3" json:"url,omitempty"`
 	// Why the copy may still contain erased keys. Empty: its current objects contain none.
 	Problem string `protobuf:"bytes,2,opt,name=problem,proto3" json:"problem,omitempty"`
-	// The objects have version ids, so the bucket may keep erased keys in old versions. True for a bucket with versioning
-	// or an object lock, and for every bucket of Google Cloud Storage.
+	// The bucket keeps old versions of its objects, which may have erased keys: it has versioning or an object lock.
 	Versioned     bool `protobuf:"varint,3,opt,name=versioned,proto3" json:"versioned,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
@@ -1423,7 +1422,8 @@ type EraseRequest struct {
 	//	*EraseRequest_Key
 	//	*EraseRequest_StreamId
 	Target isEraseRequest_Target `protobuf_oneof:"target"`
-	// Succeeds although data of the key's streams stays readable, or was not examined. `uncovered` then names it.
+	// Succeeds although data of the key's streams stays readable, or was not examined. `uncovered` then names it. Also
+	// accepts that a backup location keeps the key in old versions, or in the backups from which this store was restored.
 	AcceptUncovered bool `protobuf:"varint,3,opt,name=accept_uncovered,json=acceptUncovered,proto3" json:"accept_uncovered,omitempty"`
 	unknownFields   protoimpl.UnknownFields
 	sizeCache       protoimpl.SizeCache
@@ -1525,7 +1525,7 @@ type EraseResponse struct {
 	Uncovered []*UncoveredData `protobuf:"bytes,6,rep,name=uncovered,proto3" json:"uncovered,omitempty"`
 	// False: a node before version 0.2.3 has answered. It examines less, and names nothing in `uncovered`.
 	Examined bool `protobuf:"varint,7,opt,name=examined,proto3" json:"examined,omitempty"`
-	// The URLs of the backup locations that may keep the key in old versions of objects: see `KeyLocation.versioned`.
+	// Only with `accept_uncovered`: the URLs of the backup locations that may keep the key in old versions of objects.
 	// Their current objects no longer have it.
 	VersionedLocations []string `protobuf:"bytes,8,rep,name=versioned_locations,json=versionedLocations,proto3" json:"versioned_locations,omitempty"`
 	unknownFields      protoimpl.UnknownFields

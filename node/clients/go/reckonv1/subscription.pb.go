@@ -915,7 +915,8 @@ type Sink struct {
 	TimeoutMs uint64 `protobuf:"varint,4,opt,name=timeout_ms,json=timeoutMs,proto3" json:"timeout_ms,omitempty"`
 	// The maximum number of concurrent requests, 1 to 256. Absent: 8.
 	Concurrency uint32 `protobuf:"varint,5,opt,name=concurrency,proto3" json:"concurrency,omitempty"`
-	// Sent with every request. Do not put secrets here: the definition is stored in the replicated log.
+	// Sent with every request. Do not put secrets here: the definition is stored in the replicated log. A caller that may
+	// only list the subscription gets `<hidden>` for each value, and an update with it keeps the stored one.
 	Headers       map[string]string `protobuf:"bytes,6,rep,name=headers,proto3" json:"headers,omitempty" protobuf_key:"bytes,1,opt,name=key" protobuf_val:"bytes,2,opt,name=value"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache

@@ -30,7 +30,8 @@ pub struct Erase {
     /// A stream that has its own key.
     #[arg(long)]
     stream: Option<String>,
-    /// Succeed although data of the key's streams stays readable, and name that data.
+    /// Succeed although data of the key's streams stays readable, or a backup location keeps the key in old versions or in
+    /// the backups of another store.
     #[arg(long)]
     accept_uncovered: bool,
 }

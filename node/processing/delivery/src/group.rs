@@ -7,14 +7,14 @@ use serde::Deserialize;
 use crate::dispatch::Key;
 
 /// The type of an event whose data is `version@stream`.
-const LINK_TYPE: &str = "$>";
+pub const LINK_TYPE: &str = "$>";
 
 /// A part of the JSON in the field `kurrentdb` of a definition.
 #[derive(Debug, Clone, Copy, Default, Deserialize)]
 #[serde(default)]
 pub struct GroupSettings {
     pub strategy: GroupStrategy,
-    resolve_links: bool,
+    pub resolve_links: bool,
     pub system_events: bool,
 }
 
@@ -53,11 +53,7 @@ impl GroupSettings {
     /// The key of an event in a pinned group.
     pub fn key(self, stored: &RecordedEvent, reader: &StateReader) -> Result<Key, ReadError> {
         let event = stored.event();
-        let data = (event.event_type == LINK_TYPE).then_some(event.data);
-        let link = data.and_then(|data| str::from_utf8(data).ok()?.split_once('@'));
-        let link = link.filter(|(_, name)| {
-            (1..=reckon_base::limits::STREAM_ID_BYTES_MAX).contains(&name.len())
-        });
+        let link = link_target(stored);
         let stream_id = link.map_or(stored.stream_id(), |(_, name)| name);
         if self.strategy == GroupStrategy::Pinned {
             return Ok(stream_id.into());
@@ -74,4 +70,12 @@ impl GroupSettings {
         // Consumers see the key, also without a right on the target.
         Ok(uuid::Uuid::new_v5(&uuid::Uuid::NAMESPACE_OID, key.as_bytes()).to_string().into())
     }
+}
+
+/// The version and the stream that an event of [`LINK_TYPE`] names.
+pub(crate) fn link_target(stored: &RecordedEvent) -> Option<(&str, &str)> {
+    let event = stored.event();
+    let data = (event.event_type == LINK_TYPE).then_some(event.data)?;
+    let (version, name) = str::from_utf8(data).ok()?.split_once('@')?;
+    (1..=reckon_base::limits::STREAM_ID_BYTES_MAX).contains(&name.len()).then_some((version, name))
 }

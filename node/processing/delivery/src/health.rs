@@ -9,7 +9,7 @@ use reckon_engine::engine::{AllRead, ReadError, Select, StateReader, Subscriptio
 
 use crate::definition::{Definition, DefinitionError};
 use crate::emitter::Running;
-use crate::protected::{Protector, is_protected};
+use crate::revealed_keys::RevealedKeys;
 use crate::source::{Source, Start};
 
 /// Events that the subscription has not finished processing.
@@ -53,10 +53,12 @@ pub fn lag(
     let positions: BTreeSet<u64> = pending.iter().map(|it| it.position).chain(replayed).collect();
     let is_served = running.is_some_and(|running| running.served > 0);
     let (mut lag, stored) = (Lag::default(), reader.without_decryption());
+    let mut key_ids = BTreeSet::new();
     for position in positions {
         // An event that was released in the meantime counts as finished.
         let Some(event) = Source::event_at(&stored, position)? else { continue };
         lag.events += 1;
+        key_ids.extend(event.key_id());
         // The age of a replayed event would make a consumer look stalled from the start of the replay.
         if !(is_served && is_done(&position)) {
             lag.oldest_us.get_or_insert(event.epoch_us);
@@ -64,10 +66,14 @@ pub fn lag(
     }
     // One such event must not hide the health of all subscriptions.
     let counted = count_from(&reader.with_claim(state.claim()), &definition, start, &mut lag);
-    // Without its held keys, no emitter starts.
-    let protector = Protector { reader, subscription: &definition.message.name };
-    let held_key = state.held.keys().find(|it| running.is_none() && is_protected(it));
-    match counted.and_then(|()| held_key.map_or(Ok(()), |it| protector.reveal(it).map(drop))) {
+    let checked = counted.and_then(|()| {
+        // Without the key of one of these events, no emitter starts. A running one has decrypted them.
+        let mut needed = key_ids.into_iter().filter(|_| running.is_none());
+        needed.try_for_each(|id| reader.data_key(id).map(drop))?;
+        // Each held key can have another master key. Without it, no held event is released.
+        RevealedKeys::of(reader, &definition.message.name, state).map(drop)
+    });
+    match checked {
         Ok(()) => Ok(lag),
         Err(ReadError::Select(_)) => Ok(Lag { is_at_least: true, ..lag }),
         Err(ReadError::KeyUnavailable(error)) => {
@@ -238,7 +244,7 @@ pub fn health(
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use std::sync::Arc;
 
     use prost::Message as _;
@@ -252,7 +258,7 @@ mod tests {
         clippy::default_trait_access,
         reason = "the types of the empty sets do not matter here"
     )]
-    fn subscription(expression: &str) -> SubscriptionState {
+    pub fn subscription(expression: &str) -> SubscriptionState {
         let payload =
             v1::EventPayload { expression: expression.to_owned(), conditions: Vec::new() };
         let selector = Some(v1::Selector { kind: Some(v1::selector::Kind::EventPayload(payload)) });
@@ -286,6 +292,17 @@ mod tests {
     fn too_costly_event_makes_lag_a_lower_bound() {
         let lag = lag(&store(&[1, 200, 1]), &subscription(COSTLY), None).unwrap();
         assert!(lag.is_at_least && lag.events == 1, "{lag:?}");
+    }
+
+    #[test]
+    fn missing_key_of_later_held_key_is_reported() {
+        let held = ["$protected::readable", "$protected:f000000000000001:AAAA"];
+        let held = Arc::new(held.map(|it| (it.into(), 1)).into());
+        let state = SubscriptionState { held, ..subscription("true") };
+        for running in [None, Some(Running::default())] {
+            let lag = lag(&store(&[1]), &state, running.as_ref()).unwrap();
+            assert!(lag.missing_key.is_some(), "{lag:?}");
+        }
     }
 
     #[test]

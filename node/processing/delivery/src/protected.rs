@@ -4,6 +4,7 @@
 //! $protected:{key id}:{base64}   encrypted with the key of the event
 //! $protected:{key id}:           the key was erased before the text was stored
 //! $protected::{text}             needs no key
+//! $protected:@{base64}:{text}    a plain reason, after the name of the other stream that it may quote
 //! ```
 //!
 //! Any other text stands for itself. The same text and key always give the same form, so the engine can count held keys.
@@ -14,11 +15,13 @@ use reckon_engine::encryption::{KeyId, KeyUnavailable};
 use reckon_engine::engine::{ReadError, RecordedEvent, StateReader, subscription_key};
 
 use crate::dispatch::Key;
+use crate::quotes::origin;
 
 /// What callers see in the place of a text whose event is erased.
 pub const ERASED: &str = "(erased)";
 
 const PREFIX: &str = "$protected:";
+const ORIGIN_PREFIX: &str = "$protected:@";
 
 /// Converts the texts of one subscription. All methods may read files.
 #[derive(Debug, Clone, Copy)]
@@ -38,6 +41,16 @@ impl Protector<'_> {
         let id = subscription_key(self.subscription);
         let encrypted = self.reader.data_key(key_id)?.map(|key| key.encrypt(id, text.as_bytes()));
         Ok(format!("{PREFIX}{key_id}:{}", STANDARD_NO_PAD.encode(encrypted.unwrap_or_default())))
+    }
+
+    /// Like [`Self::protect`]. A plain reason keeps the [`origin`] of its event, because it outlasts that event.
+    pub fn protect_reason(self, reason: &str, event: &RecordedEvent) -> Result<String, ReadError> {
+        if event.key_id().is_none()
+            && let Some(origin) = origin(event)
+        {
+            return Ok(format!("{ORIGIN_PREFIX}{}:{reason}", STANDARD_NO_PAD.encode(origin)));
+        }
+        self.protect(reason, event)
     }
 
     /// The text of a stored form; `None` if it is erased.
@@ -68,9 +81,15 @@ pub fn is_protected(stored: &str) -> bool {
     stored.starts_with(PREFIX)
 }
 
+/// The origin and the text of a reason that is stored with its origin.
+pub fn split_origin(stored: &str) -> Option<(String, &str)> {
+    let (origin, text) = stored.strip_prefix(ORIGIN_PREFIX)?.split_once(':')?;
+    Some((String::from_utf8(STANDARD_NO_PAD.decode(origin).ok()?).ok()?, text))
+}
+
 fn split(stored: &str) -> Option<(Option<KeyId>, &str)> {
     let (key_id, content) = stored.strip_prefix(PREFIX)?.split_once(':')?;
-    if key_id.is_empty() {
+    if key_id.is_empty() || stored.starts_with(ORIGIN_PREFIX) {
         return Some((None, content));
     }
     Some((Some(KeyId(u64::from_str_radix(key_id, 16).ok()?.to_be_bytes())), content))

@@ -9,13 +9,13 @@ use std::sync::Arc;
 
 use reckon_api::v1::{DataPlace, UncoveredData};
 use reckon_base::limits;
+use reckon_delivery::quotes::origin;
 use reckon_engine::encryption::KeyId;
 use reckon_engine::engine::holds::Claim;
 use reckon_engine::engine::keys::{KeyLookUp as _, RuleTarget};
 use reckon_engine::engine::links::LINK_STREAM_PREFIX;
 use reckon_engine::engine::{Listing, ReadError, RecordedEvent, StateReader, StreamRead};
 use reckon_raft::Member;
-use serde::Deserialize;
 use tokio::time::{Instant, timeout_at};
 
 use crate::archive::{Archiver, streams_with_copy};
@@ -44,12 +44,6 @@ pub struct Search<'a> {
     sources: BTreeSet<String>,
     /// The streams into which archives of examined streams were restored.
     copies: BTreeSet<String>,
-}
-
-/// A field of the metadata of a link's event.
-#[derive(Deserialize)]
-struct Derived {
-    source_stream: String,
 }
 
 impl<'a> Search<'a> {
@@ -227,10 +221,9 @@ impl<'a> Search<'a> {
             let examined = self.read(move |reader| {
                 let page = reader.read_stream(&StreamRead { from, ..StreamRead::of(&name) })?;
                 let is_derived = |event: &RecordedEvent| {
-                    sources.as_ref().is_none_or(|sources| {
-                        let derived = serde_json::from_slice::<Derived>(event.event().metadata);
-                        derived.is_ok_and(|derived| sources.contains(&derived.source_stream))
-                    })
+                    sources
+                        .as_ref()
+                        .is_none_or(|sources| origin(event).is_some_and(|it| sources.contains(&it)))
                 };
                 let found = first_wanted(reader, &page.events, wanted, is_derived)?.is_some();
                 Ok((found, page.events.len(), page.next))

@@ -220,7 +220,7 @@ impl BackupError {
         self.lacks_right() || self.has_cause("NoSuchBucket")
     }
 
-    fn lacks_right(&self) -> bool {
+    pub(crate) fn lacks_right(&self) -> bool {
         self.has_cause("403 Forbidden") || self.has_cause("Permission denied")
     }
 

@@ -23,6 +23,7 @@ mod lock;
 pub mod manifest;
 mod newest;
 mod object;
+mod old_versions;
 mod owner;
 mod place;
 mod plan;

@@ -10,6 +10,9 @@
 //! {prefix}/{cluster id}/alive.json               the sign of life of the store; see `alive.rs`
 //! {prefix}/{cluster id}/promoted.json            the standby that replaces it; see `promotion.rs`
 //! {prefix}/{cluster id}/probe.json               written only to test writes
+//! {prefix}/{cluster id}/probes/{number}          deleted at once; see `old_versions.rs`
+//! {prefix}/{cluster id}/versioned                the bucket has kept old versions
+//! {prefix}/{cluster id}/successors/{name}        a successor has a folder at this location; see `keys/older.rs`
 //! {prefix}/{cluster id}/archives/{epoch}/{id}    archived events; backups neither use nor delete them
 //! {prefix}/{cluster id}/keys, key-pages          the key tables; see `keys`
 //! {prefix}/{cluster id}/revocations              see `revocations.rs`
@@ -145,16 +148,21 @@ impl Repository {
 
     /// The ids of the stores that have backups in this repository.
     pub async fn cluster_ids(&self) -> Result<Vec<String>, BackupError> {
-        let listed = self.objects.list_with_delimiter(Some(&self.prefix)).await;
-        let listed = listed.map_err(BackupError::repository("the repository cannot be listed"))?;
         let mut cluster_ids = Vec::new();
-        for path in listed.common_prefixes {
-            let folder = Folder { path, ..self.folder("") };
+        for folder in self.unnamed_folders().await? {
             if let Some(owner) = folder.read_owner().await? {
                 cluster_ids.push(owner.cluster_id);
             }
         }
         Ok(cluster_ids)
+    }
+
+    /// All folders, whose cluster ids are not read yet.
+    pub(crate) async fn unnamed_folders(&self) -> Result<Vec<Folder>, BackupError> {
+        let listed = self.objects.list_with_delimiter(Some(&self.prefix)).await;
+        let listed = listed.map_err(BackupError::repository("the repository cannot be listed"))?;
+        let folders = listed.common_prefixes.into_iter();
+        Ok(folders.map(|path| Folder { path, ..self.folder("") }).collect())
     }
 
     /// Fails if a store with this id has backups here.
@@ -195,6 +203,12 @@ impl Folder {
     pub(crate) fn repository(&self) -> Repository {
         let prefix = self.path.parent().unwrap_or_default();
         Repository { prefix, ..Repository::of(Arc::clone(&self.objects)) }
+    }
+
+    /// The folder of another store at this location. Its version ids count for this folder too.
+    pub(crate) fn neighbour(&self, cluster_id: &str) -> Self {
+        let has_versions = Arc::clone(&self.has_versions);
+        Self { has_versions, ..self.repository().folder(cluster_id) }
     }
 
     /// The same folder with a connection of its own, if it has one.
@@ -359,7 +373,7 @@ impl Folder {
         self.has_versions.load(Ordering::Relaxed)
     }
 
-    fn note_version(&self, version: Option<&str>) {
+    pub(crate) fn note_version(&self, version: Option<&str>) {
         // S3 uses this id for objects that were written without versioning.
         let is_version = version.is_some_and(|id| !id.is_empty() && id != "null");
         self.has_versions.fetch_or(is_version, Ordering::Relaxed);

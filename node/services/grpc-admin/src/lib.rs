@@ -11,6 +11,7 @@ mod security;
 
 use reckon_api::PEER_PORT_REFUSAL;
 use reckon_api::v1::peer_server::PeerServer;
+use reckon_backup::Repository;
 use reckon_base::limits;
 use reckon_health::Health;
 use reckon_member::node::Node;
@@ -48,8 +49,8 @@ pub fn add_services(
 }
 
 /// Creates the service of the peer port.
-pub fn peer_routes(node: Node) -> Routes {
-    let server = PeerServer::new(peer::PeerService::new(node))
+pub fn peer_routes(node: Node, archives: Option<Repository>) -> Routes {
+    let server = PeerServer::new(peer::PeerService::new(node, archives))
         .max_decoding_message_size(limits::PEER_MESSAGE_BYTES_MAX)
         .max_encoding_message_size(limits::PEER_MESSAGE_BYTES_MAX);
     let mut routes = Routes::new(server);

@@ -11,6 +11,7 @@ use openraft::async_runtime::watch::WatchReceiver as _;
 use openraft::raft::AppendEntriesRequest;
 use parking_lot::Mutex;
 use reckon_api::{Reason, v1};
+use reckon_backup::Repository;
 use reckon_engine::engine::Incarnation;
 use reckon_engine::engine::keys::KeyCommand;
 use reckon_engine::storage::EntryMark;
@@ -28,6 +29,7 @@ use reckon_requests::answer::Pages;
 use reckon_requests::consistency::read_index_status;
 use reckon_requests::refusals::OrStatus as _;
 use reckon_requests::wire::read_failed;
+use reckon_retention::archive::ArchiveError;
 use tonic::{Request, Response, Status, Streaming};
 
 use crate::checkpoints;
@@ -36,11 +38,12 @@ use crate::checkpoints;
 #[derive(Debug, Clone)]
 pub struct PeerService {
     node: Node,
+    archives: Option<Repository>,
 }
 
 impl PeerService {
-    pub const fn new(node: Node) -> Self {
-        Self { node }
+    pub const fn new(node: Node, archives: Option<Repository>) -> Self {
+        Self { node, archives }
     }
 
     fn member(&self) -> Result<Arc<Member>, Status> {
@@ -412,6 +415,18 @@ impl v1::peer_server::Peer for PeerService {
             .await
             .or_status()?;
         Ok(Response::new(v1::Empty {}))
+    }
+
+    async fn find_archive_object(
+        &self,
+        request: Request<v1::FindArchiveObjectRequest>,
+    ) -> Result<Response<v1::FindArchiveObjectResponse>, Status> {
+        let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
+        let archives = self.archives.as_ref().ok_or(ArchiveError::NotConfigured).or_status()?;
+        let folder = archives.folder(&member.identity().cluster_id);
+        let path = folder.archive_path(member.identity().epoch, &request.get_ref().id);
+        let found = folder.size(&path).await.is_some();
+        Ok(Response::new(v1::FindArchiveObjectResponse { found }))
     }
 
     async fn get_incarnation(

@@ -110,6 +110,9 @@ impl ItemExecutor {
             }
         }
         let Some(mut read) = read else { return Ok(Outcome::Declined) };
+        if let Some(permit) = &self.read_permit {
+            permit.hide_secrets(&mut read).await;
+        }
         read.omit_repetitions();
         Ok(Outcome::Read(read.encode_to_vec().into()))
     }

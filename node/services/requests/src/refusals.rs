@@ -184,7 +184,9 @@ impl IntoStatus for ArchiveError {
     fn into_status(self) -> Status {
         let message = self.to_string();
         match self {
-            Self::NotConfigured => Reason::ArchiveNotConfigured.plain(message),
+            Self::NotConfigured | Self::NotShared { .. } => {
+                Reason::ArchiveNotConfigured.plain(message)
+            }
             Self::Damaged { object, .. } => {
                 Reason::ArchiveDamaged.status(message, [("object", object)])
             }

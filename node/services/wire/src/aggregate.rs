@@ -99,7 +99,8 @@ pub fn removed_without_snapshot(stream_id: &str, first_version: u64) -> Status {
 /// The same refusal, if the snapshot of these events was folded with other upcasts.
 pub fn outdated_snapshot(stream_id: &str, first_version: u64, notice: &str) -> Status {
     let cause = format!(
-        "{notice}; load it, convert its state if that has the earlier form, and save it again"
+        "{notice}; save it again with the form and the snapshot_metadata of a fold with these upcasts, or set \
+         accept_unconverted if it records no upcasts and has that form"
     );
     lacks_snapshot(stream_id, first_version, &cause)
 }

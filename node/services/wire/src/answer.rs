@@ -12,8 +12,9 @@ use reckon_security::secrets::HIDDEN;
 use tonic::Status;
 use uuid::Uuid;
 
+use super::encode_definition;
 use super::schema::enforcement_number;
-use super::{encode_definition, hide_sink_secrets};
+use super::sink_secrets::hide_in_url;
 
 /// Converts the result of an append. For a retry this is the first result.
 pub fn append_response(request: v1::AppendRequest, appended: &Appended) -> v1::AppendResponse {
@@ -156,11 +157,13 @@ fn public_bytes(stored: &[u8]) -> Option<Bytes> {
     has_secret.then(|| encode_definition(&definition))
 }
 
-/// The definition in a notice, whose readers need no right on its subscription.
+/// The definition in a notice. The guard hides the header values, because that depends on the caller.
 fn public_definition(stored: &[u8]) -> Option<v1::SubscriptionDefinition> {
     // This service encoded the definition that the engine stores, so decoding cannot fail.
     let mut definition = v1::SubscriptionDefinition::decode(stored).ok()?;
-    hide_sink_secrets(&mut definition);
+    if let Some(sink) = &mut definition.sink {
+        sink.url = hide_in_url(&sink.url);
+    }
     Some(definition)
 }
 

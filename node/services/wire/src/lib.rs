@@ -60,6 +60,7 @@ pub use range::{
 };
 use reckon_api::v1;
 use reckon_base::limits::STREAM_ID_BYTES_MAX;
+pub use reckon_delivery::quotes::REASON_NOT_KEPT;
 use refusal::{Limit, check_name, check_text, invalid_field};
 pub use refusal::{
     event_not_found, read_failed, refusal_status, require_live_stream, subscription_not_found,
@@ -71,7 +72,7 @@ pub use scavenge::{
     scavenge_response,
 };
 pub use selector::{key_refused, selector_refused};
-pub use sink_secrets::{hide_sink_secrets, restore_sink_secrets};
+pub use sink_secrets::{hide_sink_secrets, restore_sink_secrets, visit_sinks};
 pub use snapshot::{
     check_revisions_of, delete_snapshots_command, no_snapshot, snapshot, snapshot_at,
     snapshot_info, snapshot_of_erased_events, snapshot_page_size, snapshot_page_token,
@@ -84,7 +85,7 @@ pub use subscription::{
 };
 use tonic::Status;
 pub use upcast::{
-    acceptance_without_upcast, copy_has_stored_forms, mixed_schema_versions,
+    acceptance_without_upcast, copy_has_older_form, copy_keeps_older_forms, mixed_schema_versions,
     unknown_schema_versions, upcast_failed,
 };
 use uuid::Uuid;

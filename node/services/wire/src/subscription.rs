@@ -162,9 +162,10 @@ fn check_sink(sink: &v1::Sink) -> Result<(), Status> {
     // These checks would quote a text with a control character. The later ones refuse it.
     let plain = |text: &str| text.replace(char::is_control, " ");
     check_name(|| field("sink.url"), &plain(&sink.url), URL)?;
-    if sink.url.contains(HIDDEN) {
-        let what = "has a hidden secret, but is not the stored URL; set it in full";
-        return Err(invalid_field(&field("sink.url"), HIDDEN, what));
+    if sink.url.contains(HIDDEN) || sink.headers.values().any(|value| value == HIDDEN) {
+        let what =
+            "has a hidden secret, but is not the stored sink; set its URL and headers in full";
+        return Err(invalid_field(&field("sink"), HIDDEN, what));
     }
     let uri = sink.url.parse::<http::Uri>().ok();
     let is_http = uri.as_ref().is_some_and(|uri| {

@@ -7,6 +7,8 @@ use tonic::Status;
 
 use super::refusal::{invalid_field, shortened};
 
+const NEW_COPY: &str = "fill a new read model from the store, or set accept_unconverted";
+
 /// The refusal of `accept_unconverted` in a call that converts no event.
 pub fn acceptance_without_upcast() -> Status {
     invalid_field("accept_unconverted", "true", "needs upcast")
@@ -19,14 +21,20 @@ pub fn upcast_failed(Unconverted { event, error }: &Unconverted) -> Status {
     Reason::UpcastFailed.status(message, identify(event).into_iter().chain(step))
 }
 
-/// The refusal of upcasts for a reader of changes that has got `older` without them.
-pub fn copy_has_stored_forms(older: &RecordedEvent) -> Status {
+/// The refusal of a reader of changes that has got `older` in another form than the current upcasts give.
+pub fn copy_has_older_form(older: &RecordedEvent) -> Status {
     let message = format!(
-        "the reader has got {} without its upcast, so its copy would mix two forms; fill a new read model from the \
-         store, or set accept_unconverted",
+        "the reader has got {} without its current upcast, so its copy would mix two forms; {NEW_COPY}",
         describe(older)
     );
     Reason::UpcastFailed.status(message, identify(older))
+}
+
+/// The same refusal, if such events are removed from the store.
+pub fn copy_keeps_older_forms() -> Status {
+    Reason::UpcastFailed.plain(format!(
+        "the reader keeps removed events of a type that has a new upcast, so its copy may mix two forms; {NEW_COPY}"
+    ))
 }
 
 /// The refusal of a fold or sum that would use `older` beside events of a higher version.

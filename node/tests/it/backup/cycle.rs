@@ -1,8 +1,8 @@
 //! The cycle that each object store must pass: backup, archive, erasure, verification, prune and restore.
 
 use futures::TryStreamExt as _;
-use reckon_api::v1;
-use reckon_testkit::{NodeProcess, S3Server, Store, eventually, reckon};
+use reckon_api::{Reason, v1};
+use reckon_testkit::{NodeProcess, S3Server, Store, eventually, reckon, reckon_fails};
 
 use super::support::{
     append, append_large_file, back_up, expect_events_on_all_nodes, list, read_everything, restore,
@@ -97,11 +97,24 @@ impl Location {
 
     /// Checks the answers of an erasure, of its repetition, and of the status.
     pub async fn erase_first_user(&self, store: &Store) {
-        let answer = store.connect().erase_stream("user-1").await.expect("an erasure");
+        let node = &store.nodes[0];
+        let target = Some(v1::erase_request::Target::StreamId("user-1".to_owned()));
+        let mut request = v1::EraseRequest { target, accept_uncovered: false };
+        let mut erase = vec!["erase", "--stream", "user-1", "--yes"];
+        if self.is_versioned {
+            let refusal = node.streams().erase(request.clone()).await.expect_err("old versions");
+            assert_eq!(Reason::of(&refusal), Some(Reason::DataUncovered), "{refusal}");
+            let repeated = reckon_fails(node, &erase);
+            assert!(repeated.contains(&format!("backup location {}", self.url)), "{repeated}");
+            request.accept_uncovered = true;
+            erase.push("--accept-uncovered");
+        }
+        let answer = store.connect().erase(request).await.expect("an erasure");
+        assert_eq!(answer.changed, !self.is_versioned);
         assert_eq!(answer.backup_locations, u32::from(!self.is_versioned));
         assert_eq!(answer.versioned_locations.contains(&self.url), self.is_versioned);
-        for command in [&["erase", "--stream", "user-1", "--yes"][..], &["key", "status"]] {
-            let shown = reckon(&store.nodes[0], command);
+        for command in [&erase[..], &["key", "status"]] {
+            let shown = reckon(node, command);
             assert_eq!(shown.contains("old versions"), self.is_versioned, "{shown}");
         }
     }

@@ -3,7 +3,7 @@
 use std::fs;
 
 use http::{Method, StatusCode};
-use reckon_api::v1;
+use reckon_api::{Reason, v1};
 use reckon_testkit::{
     NodeProcess, RequestFault, S3Server, Store, command_line, copy_folder, eventually, reckon,
     reckon_fails, reckon_notices, sorted_entries,
@@ -163,6 +163,75 @@ async fn erasure_reaches_backups_of_the_predecessor() {
     back_up(new, &url).await.expect("a backup");
     reckon(new, &["erase", "--stream", "user-2", "--yes"]);
     assert_erased_in_backup(&url, &old_id, &["user-1", "user-2"], "user-3").await;
+}
+
+/// The reason for which one call to erase `user-1` fails.
+async fn refusal_of_erasure(node: &NodeProcess) -> Option<Reason> {
+    let target = Some(v1::erase_request::Target::Key("user-1".to_owned()));
+    let answer = node.streams().erase(v1::EraseRequest { target, accept_uncovered: false }).await;
+    Reason::of(&answer.expect_err("the erasure fails"))
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn versions_of_the_predecessor_fail_an_erasure() {
+    let Some(server) = S3Server::start().await else { return };
+    server.administer("version enable BUCKET");
+    let [source, standby] = start_pair(&S3Server::url(), Some(&server)).await;
+    reckon(&source.nodes[0], &["key", "encrypt", "--prefix", "user-"]);
+    append_and_upload(&source.nodes[0], "user-1").await;
+    switch_to(&standby).await;
+    let refusal = reckon_fails(&standby.nodes[0], &["erase", "--stream", "user-1", "--yes"]);
+    assert!(refusal.contains("old versions"), "{refusal}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn predecessor_does_not_hide_a_missing_folder() {
+    let folder = BackupFolder::new();
+    let url = folder.url();
+    let [source, standby] = start_pair(&url, None).await;
+    let (old, new) = (&source.nodes[0], &standby.nodes[0]);
+    let own_folder = folder.store_folder().with_file_name("successor");
+    reckon(old, &["key", "encrypt", "--prefix", "user-"]);
+    append_and_upload(old, "user-1").await;
+    switch_to(&standby).await;
+    back_up(new, &url).await.expect("a backup");
+
+    let moved = new.data.with_extension("moved");
+    fs::rename(&own_folder, &moved).expect("a new name");
+    assert_eq!(refusal_of_erasure(new).await, Some(Reason::ErasureIncomplete));
+    let refusal = back_up(new, &url).await.expect_err("the folder is missing");
+    assert_eq!(Reason::of(&refusal), Some(Reason::BackupNotFound), "{refusal}");
+
+    fs::rename(&moved, &own_folder).expect("the old name");
+    reckon(new, &["erase", "--stream", "user-1", "--yes"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn continuous_url_is_inherited_before_its_backup() {
+    let [followed_folder, other] = [BackupFolder::new(), BackupFolder::new()];
+    let url = followed_folder.url();
+    let mut source = prepare(1, &url);
+    start(&mut source).await;
+    let old = &source.nodes[0];
+    let old_id = old.status().await.expect("a status").cluster_id;
+    reckon(old, &["key", "encrypt", "--prefix", "user-"]);
+    append(old, "kept").await;
+    append_and_upload(old, "user-1").await;
+    back_up(old, &other.url()).await.expect("a backup");
+    // The first backup of the successor fails at this owner.
+    let own_folder = other.store_folder().with_file_name("successor");
+    fs::create_dir(&own_folder).expect("a folder");
+    fs::write(own_folder.join("owner.json"), "damaged").expect("a file");
+    let standby = start_following(prepare(1, &other.url()), (&url, None), "successor").await;
+    let new = &standby.nodes[0];
+    followed(new, append_and_upload(old, "user-2").await).await;
+    switch_to(&standby).await;
+    let status = reckon(new, &["key", "status"]);
+    assert!(status.contains(&other.url()), "{status}");
+
+    fs::remove_file(own_folder.join("owner.json")).expect("a file");
+    reckon(new, &["erase", "--stream", "user-1", "--yes"]);
+    assert_erased_in_backup(&other.url(), &old_id, &["user-1"], "kept").await;
 }
 
 async fn assert_erased_in_backup(url: &str, old_id: &str, erased: &[&str], kept: &str) {

@@ -7,7 +7,7 @@ use futures::TryStreamExt as _;
 use reckon_api::client::{Client, Error};
 use reckon_api::v1::scavenge_client::ScavengeClient;
 use reckon_api::{Reason, v1};
-use reckon_testkit::{eventually, one_node, reckon, reckon_fails, three_nodes};
+use reckon_testkit::{Store, eventually, one_node, reckon, reckon_fails, three_nodes};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
@@ -67,6 +67,24 @@ async fn wait_for_events(client: &Client, stream: &str, events: usize) {
 
 fn reason<T>(answer: Result<T, Error>) -> Option<Reason> {
     answer.err()?.reason()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn folder_of_one_member_gets_no_events() {
+    let folders = TempDir::new().unwrap();
+    let mut store = Store::prepare(3, 3, &[]);
+    for (index, node) in store.nodes.iter_mut().enumerate() {
+        let own = folders.path().join(index.to_string());
+        fs::create_dir(&own).unwrap();
+        node.set(&setting(&own));
+        node.start();
+    }
+    store.at_newest_level().await;
+    let client = store.connect();
+    append(&client, "a", vec![event("Noted", "1"), event("Noted", "2")]).await;
+    let refusal = archive(&client, 1).await.unwrap_err();
+    assert!(refusal.to_string().contains("does not see the new archive"), "{refusal}");
+    assert_eq!(read_stream(&client, "a").await.len(), 2);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -187,6 +187,71 @@ async fn changes_stop_before_the_whole_append() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn new_step_stops_only_copies_with_older_forms() {
+    const TO_MILLS: &str =
+        "schema create Paid --version 4 --upcast 3={'data':{'mills':event.data.cents*10}}";
+    let (store, client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    run(node, TO_CENTS);
+    // More than a page, so that the comparison needs several batches.
+    for _ in 0..30 {
+        pay(&client, "paid", &[VALID; 100]).await;
+    }
+    pay(&client, "gone", &[VALID, VALID]).await;
+    append(&client, "other", vec![event("Noted", VALID)]).await;
+    let mut readers = Vec::new();
+    for (name, stream, keep_removed) in [
+        ("paid", "paid", false),
+        ("keeping", "gone", true),
+        ("removing", "gone", false),
+        ("other", "other", true),
+    ] {
+        run(node, &format!("subscription create {name} --stream {stream}"));
+        let subscription = Some(name.into());
+        let mut request = v1::FollowChangesRequest {
+            subscription,
+            upcast: true,
+            keep_removed,
+            ..Default::default()
+        };
+        assert_eq!(read_changes(&client, &mut request).await.1, None);
+        readers.push(request);
+    }
+    let mut read_all = async || {
+        let mut ends = Vec::new();
+        for request in &mut readers {
+            ends.push(read_changes(&client, request).await.1);
+        }
+        ends
+    };
+    run(node, CORRECTION);
+    assert_eq!(read_all().await, [None; 4], "the step changes no row");
+
+    run(node, "stream delete gone --yes");
+    assert_eq!(read_all().await, [None; 4]);
+    run(node, TO_MILLS);
+    let stopped = Some(Reason::UpcastFailed);
+    for _ in 0..2 {
+        assert_eq!(read_all().await, [stopped, stopped, None, None]);
+    }
+    for accept_unconverted in [true, false] {
+        readers[0].accept_unconverted = accept_unconverted;
+        assert_eq!(read_changes(&client, &mut readers[0]).await.1, None);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn snapshot_that_may_be_converted_is_ignored() {
+    let (store, client) = one_node(&[]).await;
+    let node = &store.nodes[0];
+    pay(&client, "a", &[r#"{"sum":10}"#]).await;
+    run(node, "schema create Paid --version 2 --upcast 1={'data':{'sum':event.data.sum*100}}");
+    run(node, r#"snapshot create a --version 0 --data {"sum":1000}"#);
+    pay(&client, "a", &[r#"{"sum":5}"#]).await;
+    assert_eq!(run(node, "aggregate a --from-snapshot"), run(node, "aggregate a"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn mixed_versions_fail_only_where_they_matter() {
     const MIXED: &str = "error: MIXED_SCHEMA_VERSIONS";
     let (store, _client) = one_node(&[]).await;
@@ -258,7 +323,7 @@ async fn versions_in_a_snapshot_are_mixed_too() {
             (r#"append a --type Paid --data {"euros":12}"#, ""),
             (r#"snapshot create a --version 0 --data {"euros":12}"#, ""),
             (r#"append a --type Paid --data {"euros":13}"#, ""),
-            (FOLD, ""),
+            (FOLD, "is ignored"),
             (r#"snapshot create a --version 1 --data {"euros":13}"#, ""),
             (r#"append a --type Noted --data {"note":1}"#, ""),
             (r#"append a --type Paid --data {"cents":500} --schema-version 2"#, ""),

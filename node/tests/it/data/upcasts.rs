@@ -349,10 +349,18 @@ async fn aggregate_checks_the_upcasts_of_its_snapshot() {
         v1::TruncateRequest { stream_id: "a".into(), before_version: 1, ..Default::default() };
     client.truncate(request).await.unwrap();
     save(&amount, "{}");
-    assert_eq!(fold(UPCAST, "is used unchecked")["state"], amount);
+    check_commands(node, &[(UPCAST, "error: does not record")]);
+    let accepted = fold(&format!("{UPCAST} --accept-unconverted"), "is used unchecked");
+    save(&amount, &accepted["snapshot_metadata"].to_string());
+    assert_eq!(fold(UPCAST, "")["state"], amount);
     register(&client, 3, TO_AMOUNT).await;
-    check_commands(node, &[(UPCAST, "error: older than the newest one")]);
-    fold(&format!("{UPCAST} --accept-unconverted"), "is used unchecked");
+    check_commands(node, &[(UPCAST, "error: does not record")]);
+
+    append(&client, "b", vec![event("Noted", "{}"), event("Noted", "{}")]).await;
+    run(&format!("snapshot create b --version 1 --data {total}"));
+    run("scavenge b --before 1");
+    let unrelated = fold("aggregate b --from-snapshot --upcast --schema-version 1", "");
+    assert_eq!(unrelated["state"], total, "no step concerns its events");
     save(&total, UNCONVERTED);
     check_commands(node, &[(STORED, ""), (UPCAST, "error: other upcasts of Placed")]);
 }

@@ -89,6 +89,17 @@ impl Schemas {
         self.types.iter().map(|(name, schema)| (name.as_str(), schema.as_ref()))
     }
 
+    /// The schemas without the versions that were registered after a time.
+    #[must_use]
+    pub fn as_of(&self, time_us: u64) -> Self {
+        let earlier = self.types().filter_map(|(name, schema)| {
+            let mut schema = schema.clone();
+            schema.versions.retain(|_, version| version.registered_at_us <= time_us);
+            (!schema.versions.is_empty()).then(|| (name.to_owned(), Arc::new(schema)))
+        });
+        Self { revision: self.revision, types: Arc::new(earlier.collect()) }
+    }
+
     /// Executes a command at the time `epoch_us`. A refused command changes nothing.
     pub fn apply(
         &mut self,

@@ -225,6 +225,11 @@ fn has_json(event: &EventView<'_>) -> bool {
     event.data_content_type == DEFAULT_CONTENT_TYPE || is_json(event.data_content_type)
 }
 
+/// Whether an encoded definition adds or replaces a step.
+pub(super) fn has_steps(definition: &[u8]) -> bool {
+    decode(definition).is_ok_and(|definition| !definition.upcasts.is_empty())
+}
+
 fn decode(definition: &[u8]) -> Result<v1::SchemaDefinition, DefinitionError> {
     v1::SchemaDefinition::decode(definition).map_err(|error| DefinitionError::Invalid {
         field: "definition",

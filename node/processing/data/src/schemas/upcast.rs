@@ -14,7 +14,7 @@ use reckon_api::{metadata_from_data, v1};
 use reckon_base::limits;
 use reckon_base::metrics::UpcastMetrics;
 use reckon_engine::engine::links::{DATA_CHANGED_FIELD, LINK_STREAM_PREFIX};
-use reckon_engine::engine::schemas::Schemas;
+use reckon_engine::engine::schemas::{SchemaVersion, Schemas};
 use reckon_engine::engine::{Page, RecordedEvent};
 use reckon_engine::event::{
     DEFAULT_CONTENT_TYPE, EventDraft, hinted_version, is_json, with_metadata_version,
@@ -22,7 +22,7 @@ use reckon_engine::event::{
 use reckon_engine::filter::{Input, Transform, TransformError};
 use serde_json::value::RawValue;
 
-use super::{Registry, Upcasts, revision};
+use super::{Registry, Upcasts, compiled, revision};
 
 /// The fields in which a derived event always differs from its source.
 pub(super) const FIELDS_OF_COPY: [&str; 5] =
@@ -152,6 +152,27 @@ impl Upcaster {
     pub fn has_step_between(&self, event_type: &str, lower: u32, higher: u32) -> bool {
         let upcasts = self.registry.upcasts(&self.schemas, event_type);
         upcasts.is_some_and(|upcasts| upcasts.has_step_between(lower, higher))
+    }
+
+    /// When the newest version above the first was registered. 0: there is none.
+    pub fn registered_at_us(&self) -> u64 {
+        revision::registered_at_us(&self.schemas, ALL_TYPES)
+    }
+
+    /// The types that have got a step after a time.
+    pub fn types_with_steps_after(&self, time_us: u64) -> Vec<String> {
+        let adds_step = |version: &SchemaVersion| {
+            version.registered_at_us > time_us && compiled::has_steps(&version.definition)
+        };
+        let types = self.schemas.types();
+        let changed = types.filter(|(_, schema)| schema.versions.values().any(adds_step));
+        changed.map(|(name, _)| name.to_owned()).collect()
+    }
+
+    /// Returns an upcaster without the versions that were registered after a time.
+    #[must_use]
+    pub fn as_of(&self, time_us: u64) -> Self {
+        Self { schemas: self.schemas.as_of(time_us), ..self.clone() }
     }
 
     /// Returns one revision for each different event type.

@@ -54,6 +54,7 @@ pub use settle::Settlement;
 pub use status::EventFailure;
 
 use crate::group::GroupStrategy;
+use crate::quotes::OwnReason;
 
 /// The key of an event: the stream id, or the result of the subscription's key expression.
 pub type Key = Arc<str>;
@@ -264,7 +265,7 @@ impl<E: Clone> Dispatch<E> {
             self.suspects += usize::from(entry.losses == 0);
             entry.losses += 1;
             let losses = entry.losses;
-            let reason = format!("{losses} consumers were lost while this event was pending");
+            let reason = OwnReason::CONSUMERS_LOST.with(losses);
             if losses > 1 {
                 entry.record_failure(&reason, now_ms);
             }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use super::consumer::Liveness;
 use super::{ConsumerId, Dispatch};
+use crate::quotes::OwnReason;
 
 impl<E: Clone> Dispatch<E> {
     /// Handles all retries and timeouts that are due.
@@ -56,7 +57,7 @@ impl<E: Clone> Dispatch<E> {
             if let Some(entry) = self.entries.get_mut(&position) {
                 entry.is_slow = true;
             }
-            let reason = format!("not settled within {timeout_ms} ms");
+            let reason = OwnReason::TIMED_OUT.with(timeout_ms);
             self.retry_or_park(position, reason, None, now_ms);
         }
     }

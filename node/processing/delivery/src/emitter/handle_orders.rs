@@ -14,6 +14,7 @@ use super::{
 };
 use crate::dispatch::{Demand, Key, Role, Settlement};
 use crate::protected::ERASED;
+use crate::revealed_keys::has_protected_keys;
 
 impl Emitter {
     pub(super) async fn handle_order(&mut self, order: Order) -> Result<(), End> {
@@ -192,11 +193,13 @@ impl Emitter {
             (self.compile_definition(state).await?, self.context.reader.clone());
         let known = Arc::clone(state);
         let loading = move || Loaded::new(definition, &known, &reader);
-        let Loaded { definition, dispatch, source } = self.context.offload.run(loading).await?;
+        let Loaded { definition, dispatch, source, held } =
+            self.context.offload.run(loading).await?;
         self.generation = state.generation;
         self.dispatch.restart_with(dispatch);
         self.definition = Arc::new(definition);
         self.source = source;
+        self.held = held;
         self.reporting = Reporting::new(self.dispatch.progress());
         (self.caught_up, self.live) = (false, false);
         Ok(())
@@ -229,6 +232,25 @@ impl Emitter {
                 event => self.dispatch.replay(position, event),
             }
         }
+        Ok(())
+    }
+
+    /// Passes the held keys of a state to the dispatch.
+    pub(super) async fn load_held_keys(
+        &mut self,
+        state: &Arc<SubscriptionState>,
+    ) -> Result<(), EmitterError> {
+        let held = std::mem::take(&mut self.held);
+        let reader = self.context.reader.clone();
+        let name = self.target.name.clone();
+        let known = Arc::clone(state);
+        let revealing = move || held.updated(&reader, &name, &known);
+        self.held = if has_protected_keys(state) {
+            self.context.offload.run(revealing).await?
+        } else {
+            revealing()?
+        };
+        self.reporting.set_held(&mut self.dispatch, self.held.counts(state));
         Ok(())
     }
 

@@ -8,7 +8,6 @@
 //! discarded.
 
 mod handle_orders;
-mod held_keys;
 mod idle;
 mod order;
 mod release;
@@ -17,7 +16,6 @@ mod report;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use held_keys::HeldKeys;
 use idle::IdleTimeout;
 pub use order::{Attached, EmitterHandle, Ended, Interrupted, NewConsumer, Order, Running, Sent};
 use reckon_base::memory::Pressure;
@@ -37,7 +35,9 @@ use tokio_util::sync::CancellationToken;
 use crate::definition::{Definition, DefinitionError};
 use crate::dispatch::{ConsumerId, Delivery, Dispatch, Offered, Overflow, Role};
 use crate::interests::{Interests, Registered};
+use crate::quotes::OwnReason;
 use crate::recorder::Recorder;
+use crate::revealed_keys::RevealedKeys;
 use crate::source::{Source, Start};
 
 /// The components that an emitter uses.
@@ -103,9 +103,7 @@ pub struct Emitter {
     own_orders: mpsc::WeakSender<Order>,
     reporting: Reporting,
     releases: Releases,
-    held: HeldKeys,
-    /// The number of held keys in the replicated state.
-    stored_held_keys: usize,
+    held: RevealedKeys,
     /// See [`EmitterHandle::is_writing`].
     writes: watch::Sender<()>,
     started: Instant,
@@ -130,7 +128,7 @@ impl Emitter {
                 Loaded::new(definition, &state, &reader).map(|loaded| (loaded, state))
             })
             .await?;
-        let Loaded { definition, dispatch, source } = loaded;
+        let Loaded { definition, dispatch, source, held } = loaded;
         let (handle, orders) = EmitterHandle::new();
         let registration = context.interests.register(definition.selector.interest());
         let reporting = Reporting::new(dispatch.progress());
@@ -152,8 +150,7 @@ impl Emitter {
             own_orders: handle.orders.downgrade(),
             reporting,
             releases: Releases::new(),
-            held: HeldKeys::default(),
-            stored_held_keys: state.held.len(),
+            held,
             writes: handle.writes.clone(),
             started: Instant::now(),
             idle: IdleTimeout::default(),
@@ -324,7 +321,7 @@ impl Emitter {
         if let Some(Offered { key, event, .. }) =
             event.map_err(|error| End::Failed(error.into()))?
         {
-            let reason = format!("the selector's expression needs more than {steps_max} steps");
+            let reason = OwnReason::TOO_COSTLY.with(steps_max);
             self.dispatch.park_unoffered(position, key, event, reason);
         }
         let start = Start::Position(position + 1);
@@ -346,8 +343,7 @@ impl Emitter {
 
     /// Whether the number of held keys has reached its limit. Reading continues once some of them are released.
     fn holds_too_many_keys(&self) -> bool {
-        let held_keys = self.dispatch.held_keys().len().max(self.stored_held_keys);
-        self.dispatch.settings().hold_key && held_keys >= limits::SUBSCRIPTION_HELD_KEYS_MAX
+        self.dispatch.settings().hold_key && self.held.is_at_limit(self.dispatch.held_keys().len())
     }
 
     /// Whether more events may be read: there is a consumer, and no limit of the buffer is reached.
@@ -473,6 +469,7 @@ struct Loaded {
     definition: Definition,
     dispatch: Dispatch<RecordedEvent>,
     source: Source,
+    held: RevealedKeys,
 }
 
 impl Loaded {
@@ -489,9 +486,8 @@ impl Loaded {
         let mut source = Source::new(Arc::clone(&definition.selector), start);
         let read_to = source.begin(reader)?;
         let mut dispatch = Dispatch::new((&definition.message).into(), read_to);
-        let mut held = HeldKeys::default();
-        held.update(reader, &definition.message.name, state)?;
-        dispatch.set_held(held.of(state));
+        let held = RevealedKeys::of(reader, &definition.message.name, state)?;
+        dispatch.set_held(held.counts(state));
         for pending in state.progress.iter().flat_map(|progress| &progress.pending) {
             #[cfg(feature = "planted-bugs")]
             if reckon_base::planted::has(reckon_base::planted::Planted::PendingForgotten) {
@@ -505,6 +501,6 @@ impl Loaded {
         for &position in &*state.replaying {
             dispatch.replay(position, definition.offer_at(position, reader)?);
         }
-        Ok(Self { definition, dispatch, source })
+        Ok(Self { definition, dispatch, source, held })
     }
 }

@@ -252,7 +252,7 @@ fn journal_entry(
         key: if is_secret_key { protector.protect(key, event)? } else { escape(key) },
         reason: match reason {
             KEY_IS_HELD => reason.to_owned(),
-            _ => protector.protect(reason, event)?,
+            _ => protector.protect_reason(reason, event)?,
         },
         attempts: parked.attempts,
         holds_key: parked.holds_key,

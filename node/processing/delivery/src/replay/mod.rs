@@ -18,7 +18,7 @@ use reckon_engine::engine::{
 
 use crate::definition::Definition;
 use crate::dispatch::{KEY_IS_HELD, Key};
-use crate::protected::{Protector, is_protected};
+use crate::revealed_keys::RevealedKeys;
 use crate::source::Source;
 
 /// The parked events that a caller wants to replay.
@@ -84,7 +84,7 @@ pub fn plan(
         state,
         requested,
         keys: BTreeMap::new(),
-        revealed: BTreeMap::new(),
+        revealed: RevealedKeys::of(reader, &definition.message.name, state)?,
         plan: ReplayPlan::default(),
     };
     planner.survey_keys()?;
@@ -100,8 +100,8 @@ struct Planner<'a> {
     state: &'a SubscriptionState,
     requested: &'a Requested,
     keys: BTreeMap<Key, HeldKey>,
-    /// The held keys that are stored encrypted, by that form.
-    revealed: BTreeMap<String, Key>,
+    /// Revealed once: an erasure during the plan must not give one stored key two meanings.
+    revealed: RevealedKeys,
     plan: ReplayPlan,
 }
 
@@ -139,7 +139,6 @@ impl Planner<'_> {
         mut visit: impl FnMut(&mut Self, JournalEntry, Key),
     ) -> Result<(), ReadError> {
         let name = &self.definition.message.name;
-        let protector = Protector { reader: self.reader, subscription: name };
         let mut from = self.state.parked.first_from(0);
         while let Some(version) = from {
             let entries_max = limits::READ_PAGE_EVENTS_MAX;
@@ -147,24 +146,11 @@ impl Planner<'_> {
                 self.reader.parked_entries(name, &self.state.parked, version, entries_max)?;
             from = page.last().and_then(|last| self.state.parked.first_from(last.version + 1));
             for entry in page {
-                let key = self.reveal(protector, &entry.parked.key)?;
+                let key = self.revealed.get(&entry.parked.key);
                 visit(self, entry, key);
             }
         }
         Ok(())
-    }
-
-    /// An erasure during the plan must not give one stored key two meanings.
-    fn reveal(&mut self, protector: Protector<'_>, stored: &str) -> Result<Key, ReadError> {
-        if !is_protected(stored) || !self.state.held.contains_key(stored) {
-            return Ok(stored.into());
-        }
-        if let Some(key) = self.revealed.get(stored) {
-            return Ok(Key::clone(key));
-        }
-        let key = protector.reveal_key(stored)?;
-        self.revealed.insert(stored.to_owned(), Key::clone(&key));
-        Ok(key)
     }
 
     fn survey_keys(&mut self) -> Result<(), ReadError> {

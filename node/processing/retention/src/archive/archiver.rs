@@ -19,7 +19,7 @@ use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
 
-use super::{ArchiveError, Damage, Events, Packed, format};
+use super::{ArchiveError, Damage, Events, Packed, format, sharing};
 
 /// The access of a node to the archives. Cheap to clone; clones share the lock.
 #[derive(Debug, Clone)]
@@ -72,8 +72,13 @@ impl Archiver {
     ) -> Result<(u64, Vec<Archive>), ArchiveError> {
         self.within(deadline, async {
             self.check_mounted(member).await?;
-            let upload = journal(member, JournalEntry::Upload(packed.object.clone())).await?;
-            Ok((upload, self.write_verified(packed).await?))
+            let object = packed.object.clone();
+            let upload = journal(member, JournalEntry::Upload(object.clone())).await?;
+            let archives = self.write_verified(packed).await?;
+            if self.repository()?.is_local() {
+                sharing::check(member, &object).await?;
+            }
+            Ok((upload, archives))
         })
         .await
     }

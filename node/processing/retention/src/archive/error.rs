@@ -32,6 +32,11 @@ pub enum ArchiveError {
         "archive.url has no archives of this store; check the setting, and whether its volume is mounted"
     )]
     NoLocation,
+    #[error(
+        "the member {member} does not see the new archive, so one disk would have its only copy; no event was removed; \
+         mount one shared volume at archive.url on all members, or use a bucket"
+    )]
+    NotShared { member: String },
     #[error("the archive object {object} {damage}")]
     Damaged { object: String, damage: Damage },
     #[error("the new archive object {object} {damage}; no event was removed")]

@@ -9,6 +9,7 @@ mod batch;
 mod copies;
 mod error;
 mod format;
+mod sharing;
 mod sweep;
 #[cfg(test)]
 mod tests;

@@ -9,6 +9,7 @@
 
 mod check;
 mod growing;
+mod holders;
 mod older;
 mod pages;
 mod single;

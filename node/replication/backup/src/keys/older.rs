@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use object_store::path::Path;
 use reckon_base::limits;
 use reckon_engine::encryption::{KeyId, MasterKeyId};
 use reckon_engine::engine::keys::{Key, KeyLookUp as _, Keys};
@@ -16,6 +17,8 @@ use crate::repository::Folder;
 
 /// How often a table is read while other members replace it.
 const WRITE_ATTEMPTS: usize = 8;
+
+const SUCCESSORS: &str = "successors";
 
 /// The erasures of a store.
 #[derive(Debug, Default)]
@@ -40,14 +43,41 @@ impl Folder {
         self.update_tables(lineages, source).await
     }
 
-    /// Whether this location has the folder of a store that this one has replaced.
-    pub async fn has_predecessor(&self, store: &StateReader) -> Result<bool, BackupError> {
-        for predecessor in &store.succession().predecessors {
-            if self.repository().folder(&predecessor.cluster_id).generation().await?.is_some() {
-                return Ok(true);
+    /// Whether this location has the folder of a store that this one has replaced, and never had one of this store.
+    pub async fn has_only_predecessors(&self, store: &StateReader) -> Result<bool, BackupError> {
+        let folders = self.find_predecessors(store).await?;
+        for folder in &folders {
+            if folder.has(&self.mark_path(folder, store)).await? {
+                return Ok(false);
             }
         }
-        Ok(false)
+        Ok(!folders.is_empty())
+    }
+
+    /// Records in the folders of predecessors that this folder exists, so that they cannot hide its loss.
+    pub async fn mark_in_predecessors(&self, store: &StateReader) -> Result<(), BackupError> {
+        for folder in self.find_predecessors(store).await? {
+            folder.create(&self.mark_path(&folder, store), b"{}".to_vec()).await?;
+        }
+        Ok(())
+    }
+
+    /// The time tells two promotions with the same cluster id apart.
+    fn mark_path(&self, predecessor: &Self, store: &StateReader) -> Path {
+        let name = format!("{}-{}", self.cluster_id(), store.restored_us());
+        predecessor.path.clone().join(SUCCESSORS).join(name)
+    }
+
+    /// The folders at this location of the stores that this one has replaced.
+    async fn find_predecessors(&self, store: &StateReader) -> Result<Vec<Self>, BackupError> {
+        let mut folders = Vec::new();
+        for predecessor in &store.succession().predecessors {
+            let folder = self.neighbour(&predecessor.cluster_id);
+            if folder.check_owner().await? {
+                folders.push(folder);
+            }
+        }
+        Ok(folders)
     }
 
     /// Applies the erasures and rewraps of a store to the folders of the stores that it has replaced at this location.
@@ -59,7 +89,7 @@ impl Folder {
         let succession = source.reader.succession();
         let mut needed = BTreeSet::new();
         for predecessor in &succession.predecessors {
-            let folder = self.repository().folder(&predecessor.cluster_id);
+            let folder = self.neighbour(&predecessor.cluster_id);
             let lineages = folder.list_lineages().await?;
             // After a take-over, that store is open again, and keeps its own keys.
             let is_reopened = folder.replacement().await?.is_none()
@@ -97,11 +127,7 @@ impl Folder {
 
     /// Refuses a store that can read a key which a table has as erased: it was copied before that erasure.
     pub async fn check_erasures(&self, store: &StateReader) -> Result<(), BackupError> {
-        let mut tables = vec![self.single_table()];
-        for lineage in self.list_lineages().await? {
-            let pages = self.list_pages(lineage).await?.into_keys();
-            tables.extend(pages.map(|page| self.page(lineage, page)));
-        }
+        let tables = self.all_tables().await?;
         let found = update_all(tables.into_iter().map(|table| lost_erasures(table, store))).await?;
         let lost: BTreeSet<String> = found.into_iter().flatten().collect();
         if lost.is_empty() {
@@ -110,6 +136,15 @@ impl Folder {
         let count = lost.len();
         let names = lost.into_iter().take(limits::LOST_ERASURES_SHOWN_MAX).collect();
         Err(BackupError::LostErasures { count, names })
+    }
+
+    pub(super) async fn all_tables(&self) -> Result<Vec<Versions<'_>>, BackupError> {
+        let mut tables = vec![self.single_table()];
+        for lineage in self.list_lineages().await? {
+            let pages = self.list_pages(lineage).await?.into_keys();
+            tables.extend(pages.map(|page| self.page(lineage, page)));
+        }
+        Ok(tables)
     }
 
     /// Removes the older tables that none of these backups uses.

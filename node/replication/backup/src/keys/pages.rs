@@ -123,13 +123,13 @@ impl Folder {
         own: &OwnPage,
     ) -> Result<(), BackupError> {
         if !own.is_new {
-            return versions.delete_below(own.version).await;
+            return versions.supersede(own.version, &own.table).await;
         }
         let (written, table) = versions.read_back(own.version).await?;
         if !table.continues(&own.table) {
             return Err(self.other_history("keys"));
         }
-        versions.delete_below(written).await
+        versions.supersede(written, &table).await
     }
 
     /// A page of the store at this revision or a later one. Another member may have applied more of the log.

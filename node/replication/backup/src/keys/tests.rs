@@ -114,6 +114,24 @@ async fn late_writer_does_not_bring_key_back() {
 }
 
 #[tokio::test]
+async fn upload_keeps_concurrent_erasure_of_successor() {
+    let folder = folder();
+    back_up(&folder, &store(PAGED, 1, &[Create(1, 1)])).await.unwrap();
+    let source = store(PAGED, 1, &[Create(1, 1), Create(2, 2)]);
+    let mut pages = GrowingPages::new(folder.clone(), source);
+    pages.examine(1).await.unwrap();
+
+    // A later epoch erases in an earlier table as a successor does.
+    folder.update_keys(&store(PAGED, 2, &[Create(1, 1), Erase(1)]), None).await.unwrap();
+    let table = first_table(&folder, PAGED, 1);
+    assert_eq!(erased(&table).await, [true]);
+
+    pages.write(1..2, &Job::unobserved()).await.unwrap();
+    pages.confirm().await.unwrap();
+    assert_eq!(erased(&table).await, [true, false]);
+}
+
+#[tokio::test]
 async fn reused_cluster_id_writes_keys_and_erasures() {
     let folder = folder();
     back_up(&folder, &store(SINGLE, 2, &[Create(1, 1), Create(2, 2), Create(3, 3)])).await.unwrap();

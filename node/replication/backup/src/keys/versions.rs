@@ -70,6 +70,34 @@ impl Versions<'_> {
         Ok((version, table))
     }
 
+    /// Deletes the versions of a page below `kept`, which has `table`. An erasure that only they have is written again
+    /// first: a successor may have made it between the read and the write of this store.
+    pub async fn supersede(&self, kept: Version, table: &KeyTable) -> Result<(), BackupError> {
+        let mut earlier = self.list().await?;
+        earlier.retain(|version| *version < kept);
+        let mut merged = table.clone();
+        // The last number of a version stands for its erasures.
+        for version in earlier.iter().filter(|version| version.2 != kept.2) {
+            let bytes = self.folder.get(&self.path_of(*version)).await?;
+            let Some(Ok(older)) = bytes.map(|bytes| KeyTable::decode(&bytes)) else { continue };
+            for (key, old) in merged.keys.iter_mut().zip(older.keys) {
+                if key.id == old.id && old.is_erased() && !key.is_erased() {
+                    *key = old;
+                }
+            }
+        }
+        if merged != *table {
+            let next = (kept.0, kept.1, kept.2 + 1);
+            self.folder.create(&self.path_of(next), merged.encode().into()).await?;
+            let (newest, _) = self.read_back(next).await?;
+            return self.delete_below(newest).await;
+        }
+        for version in earlier {
+            self.delete(&self.path_of(version)).await?;
+        }
+        Ok(())
+    }
+
     /// Deletes the earlier versions, and checks the result: they may have erased keys.
     pub async fn delete_below(&self, kept: Version) -> Result<(), BackupError> {
         for version in self.list().await?.into_iter().filter(|version| *version < kept) {

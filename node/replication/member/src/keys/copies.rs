@@ -94,8 +94,6 @@ async fn update_location(node: Node, member: Arc<Member>, url: String, keys: Arc
         Err(error) => result.error = error,
     }
     let mut copies = node.keys().copies.lock();
-    // An update that changes no page reads none.
-    result.versioned |= copies.get(&url).is_some_and(|last| last.result.versioned);
     if !result.error.is_empty() && copies.get(&url).is_none_or(|last| last.result.error.is_empty())
     {
         tracing::warn!(
@@ -121,7 +119,8 @@ struct WrittenTable {
     is_versioned: bool,
 }
 
-/// `None`: the location has no folder of this store or a predecessor, or its successor has deleted the backups there.
+/// `None`: the folder of this store is missing, or its successor has deleted the backups there. Before the first backup
+/// of a promoted store, the folder of a predecessor is enough.
 async fn write_table(
     node: &Node,
     member: &Member,
@@ -139,7 +138,7 @@ async fn write_table(
     let write = move || async move {
         let folder = own_node.open_location(&url)?.folder(&identity.cluster_id);
         let generation = folder.generation_for(own).await?;
-        if generation.is_none() && !folder.has_predecessor(&reader).await? {
+        if generation.is_none() && !folder.has_only_predecessors(&reader).await? {
             return Ok(None);
         }
         match folder.check_not_tidied().await {
@@ -154,7 +153,8 @@ async fn write_table(
             needed = folder.update_keys(&source, done).await?;
         }
         needed.extend(folder.update_predecessors(&source).await?);
-        Ok(Some(WrittenTable { lineage, needed, is_versioned: folder.has_versions() }))
+        let is_versioned = folder.keeps_old_versions(source.reader.keys().revision()).await?;
+        Ok(Some(WrittenTable { lineage, needed, is_versioned }))
     };
     // The thread has the timeout, so that it ends before the next attempt begins.
     let writing = backup::run_on_own_thread(member.offload(), move || async move {

@@ -7,6 +7,7 @@ mod commands;
 mod copies;
 pub mod folder;
 mod kms;
+pub mod origins;
 pub mod reports;
 mod rotation;
 pub mod status;

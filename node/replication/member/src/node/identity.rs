@@ -2,6 +2,8 @@
 
 use std::sync::Arc;
 
+use reckon_backup::run_on_own_thread;
+use reckon_base::limits;
 use reckon_engine::engine::keys::Keys;
 use reckon_engine::engine::{
     CorruptState, with_inherited_locations, with_restore_time, with_retention_of,
@@ -9,6 +11,7 @@ use reckon_engine::engine::{
 };
 use reckon_engine::storage::{Checkpoint, FORMAT_VERSION, Identity, Origin, Store};
 use reckon_raft::{Member, PeerNode, new_epoch, restored};
+use tokio::time::timeout;
 
 use super::{FIRST_EPOCH, FIRST_NODE_ID, Node, NodeError};
 
@@ -129,13 +132,12 @@ impl Node {
         let now_us = (self.environment().clock)();
         if let Founding::Promotion { is_lossless, url } = kind {
             let loss_us = (!is_lossless).then_some(now_us);
+            let locations = self.locations_of_source(&backed_up, &origin.cluster_id, url).await;
             checkpoint.state = with_retention_of(&checkpoint.state, &backed_up.state)
                 .and_then(|it| {
                     with_succession_of(&it, &backed_up.state, &origin.cluster_id, loss_us)
                 })
-                .and_then(|it| {
-                    with_inherited_locations(&it, self.locations_of_source(&backed_up, url)?)
-                })
+                .and_then(|it| with_inherited_locations(&it, locations?))
                 .map_err(NodeError::failed(BECOME_MEMBER))?;
         }
         checkpoint.state = with_restore_time(&checkpoint.state, now_us)
@@ -147,9 +149,10 @@ impl Node {
     }
 
     /// The URLs at which the source of this standby has backups with keys.
-    fn locations_of_source(
+    async fn locations_of_source(
         &self,
         source: &Checkpoint,
+        source_id: &str,
         followed: String,
     ) -> Result<Vec<String>, CorruptState> {
         let mut urls = Vec::from_iter(Keys::of_state(&source.state)?.locations().clone());
@@ -157,10 +160,27 @@ impl Node {
         if urls.len() == 1 {
             urls.clear();
         }
-        // The first backup registers this one. If it is another place here, its registration would block that backup.
-        urls.retain(|url| Some(url) != self.options().continuous_backup_url.as_ref());
+        // If this URL is another place here, its registration would block the first backup.
+        if let Some(own) = &self.options().continuous_backup_url
+            && *own != followed
+            && urls.contains(own)
+            && self.lacks_folder(own, source_id).await
+        {
+            urls.retain(|url| url != own);
+        }
         urls.push(followed);
         Ok(urls)
+    }
+
+    /// Whether a location answers, and has no folder of a store.
+    async fn lacks_folder(&self, url: &str, cluster_id: &str) -> bool {
+        let node = self.clone();
+        let url = url.to_owned();
+        let cluster_id = cluster_id.to_owned();
+        let examining = run_on_own_thread(&self.environment().offload, move || async move {
+            node.open_location(&url)?.folder(&cluster_id).check_owner().await
+        });
+        matches!(timeout(limits::KEY_CALL_TIMEOUT, examining).await, Ok(Ok(false)))
     }
 
     async fn become_member(&self, identity: Identity) -> Result<Arc<Member>, NodeError> {

@@ -22,3 +22,5 @@ pub const ARCHIVED_RANGES_MAX: usize = 100;
 pub const ARCHIVE_CALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 const _: () = assert!(2 * super::EVENT_BYTES_MAX <= ARCHIVE_BATCH_BYTES);
+/// Longest wait for a member that looks for a new object in its `file://` folder.
+pub const ARCHIVE_FIND_TIMEOUT: Duration = Duration::from_secs(1);

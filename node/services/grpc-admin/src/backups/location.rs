@@ -29,6 +29,7 @@ impl BackupsService {
     ) -> Result<Lineage, Status> {
         let own = incarnation::settle(&self.node, member, Declared::Nothing).await.or_status()?;
         let (cluster_id, epoch) = (member.identity().cluster_id.clone(), member.identity().epoch);
+        let store = member.reader();
         let examining = self.run_job(
             url.to_owned(),
             watch::Sender::default(),
@@ -39,6 +40,10 @@ impl BackupsService {
                 } else {
                     folder.generation_for(own).await?
                 };
+                // A backup needs no right in those folders. Without that right, erasures fail.
+                if claim && let Err(error) = folder.mark_in_predecessors(&store).await {
+                    tracing::warn!(%error, "the folder of a predecessor cannot be written");
+                }
                 let newest = folder.newest_point().await?;
                 let newer = folder
                     .other_history("a backup that is newer than the store, or has other events");
@@ -74,7 +79,7 @@ impl BackupsService {
         let examining =
             self.run_job(url.to_owned(), watch::Sender::default(), |repository, _job| async move {
                 let folder = repository.folder(&cluster_id);
-                Ok(folder.check_owner().await? || folder.has_predecessor(&store).await?)
+                Ok(folder.check_owner().await? || folder.has_only_predecessors(&store).await?)
             });
         if examining.await? || (keys::is_local(url) && self.has_other_folder(member, &known).await)
         {

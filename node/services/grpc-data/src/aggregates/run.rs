@@ -16,7 +16,7 @@ use tonic::Status;
 
 use super::selection::{Events, Selection};
 use super::snapshot::FoldStart;
-use super::versions::SeenVersions;
+use super::versions::{SeenVersions, SnapshotForms};
 
 /// An aggregation for one request.
 #[derive(Debug)]
@@ -57,22 +57,24 @@ impl Run<'_> {
         selection: Selection,
         start: impl Fn(Option<Snapshot>) -> Result<A, Status> + Send + Sync + 'static,
     ) -> Result<(A, v1::CoveredEvents), Status> {
-        let (selection, start) = (Arc::new(selection), Arc::new(start));
+        let mut selection = Arc::new(selection);
+        let start = Arc::new(start);
+        let mut ignored = None;
         for _attempt in 0..limits::AGGREGATION_ATTEMPTS_MAX {
             let opened = Arc::clone(&selection);
             let upcaster = self.upcaster.clone();
             let mut events =
                 self.look(move |reader| opened.open(reader, upcaster.as_ref())).await??;
             let FoldStart { snapshot, notice } = std::mem::take(&mut events.base);
-            let snapshot_version = snapshot.as_ref().map(|it| it.info.entry.version);
+            let base = snapshot.as_ref().map(|it| it.info.clone());
             let (events, start) = (Arc::new(events), Arc::clone(&start));
             let aggregate = self.look(move |_reader| start(snapshot)).await??;
             let partial = Partial {
                 aggregate,
                 covered: v1::CoveredEvents {
                     next_position: events.next_position,
-                    snapshot_version,
-                    snapshot_notice: notice,
+                    snapshot_version: base.as_ref().map(|it| it.entry.version),
+                    snapshot_notice: ignored.clone().unwrap_or(notice),
                     ..v1::CoveredEvents::default()
                 },
                 streams: events.streams(),
@@ -84,12 +86,20 @@ impl Run<'_> {
             partial.covered.erased_events += events.hidden_by_erasure();
             if let Some(seen) = partial.versions.take().filter(|_| outcome.is_ok()) {
                 let field = partial.aggregate.only_field().map(Arc::from);
-                outcome = match snapshot_version {
-                    Some(version) => {
-                        self.check_versions_since_start(&selection, version, seen).await
+                if let Some(base) = &base {
+                    let forms = self.check_versions_since_start(&selection, base, seen).await;
+                    if matches!(forms, Ok(SnapshotForms::Unknown)) {
+                        selection = Arc::new(selection.without_snapshot());
+                        ignored = Some(format!(
+                            "the snapshot at version {} is ignored: it does not record whether it was folded with upcasts",
+                            base.entry.version
+                        ));
+                        continue;
                     }
-                    None => self.check_versions(&events, seen, field).await,
-                };
+                    outcome = forms.map(drop);
+                } else {
+                    outcome = self.check_versions(&events, seen, field).await;
+                }
             }
             self.metrics.aggregates().count_events(partial.covered.events);
             let checked = self.look(move |reader| {

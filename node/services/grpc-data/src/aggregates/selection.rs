@@ -120,7 +120,7 @@ impl Selection {
 
     /// Also selects the remaining events that a snapshot includes.
     pub fn without_snapshot(&self) -> Self {
-        Self { source: self.source.clone(), from_snapshot: None, accept_incomplete: true, ..*self }
+        Self { source: self.source.clone(), from_snapshot: None, ..*self }
     }
 
     /// Refuses an aggregation that lacks removed events or may lack some, unless the request accepts that.

@@ -1,12 +1,18 @@
 //! Chooses the snapshot with which a fold begins.
 
+use std::sync::Arc;
+
 use reckon_api::snapshot_record::{Mismatch, SnapshotRecord};
 use reckon_base::limits;
 use reckon_data::schemas::upcast::Upcaster;
-use reckon_engine::engine::{Snapshot, SnapshotAt, StateReader};
+use reckon_engine::engine::{
+    Query, QueryItem, ReadError, Snapshot, SnapshotAt, StateReader, StreamRead,
+};
 use reckon_requests::wire;
 use reckon_retention::snapshot_content::is_saved_blank;
 use tonic::Status;
+
+use crate::gaps::{EVERYWHERE, Gaps, Scope};
 
 /// The request to begin with the latest snapshot within the bounds of a fold.
 #[derive(Debug, Clone, Copy)]
@@ -78,7 +84,7 @@ impl FromSnapshot {
             if let Some(snapshot) = loaded.map_err(wire::read_failed)? {
                 let removed_below =
                     (saved.first_version() < first_version).then_some(first_version);
-                return check_upcasts(snapshot, upcaster, stream_id, removed_below);
+                return check_upcasts(reader, snapshot, upcaster, stream_id, removed_below);
             }
             unloadable = Some(entry.position);
         }
@@ -87,6 +93,7 @@ impl FromSnapshot {
 }
 
 fn check_upcasts(
+    reader: &StateReader,
     snapshot: Snapshot,
     upcaster: Option<&Upcaster>,
     stream_id: &str,
@@ -94,21 +101,49 @@ fn check_upcasts(
 ) -> Result<FoldStart, Status> {
     let record = SnapshotRecord::decode(&snapshot.info.metadata);
     let current = upcaster.map(|it| it.revisions_for(&record));
-    let is_any_age_accepted = upcaster.is_some_and(Upcaster::accepts_unconverted);
-    let saved_at_us = (!is_any_age_accepted).then_some(snapshot.info.entry.saved_at_us);
-    let Err(cause) = record.compare(current.as_ref(), saved_at_us) else {
+    let Err(cause) = record.compare(current.as_ref(), None) else {
         return Ok(FoldStart { snapshot: Some(snapshot), notice: String::new() });
     };
-    let name = format!("the snapshot at version {}", snapshot.info.entry.version);
-    let ignored = format!("{name} is ignored: {cause}");
-    match (removed_below, cause) {
-        (None, _) => Ok(FoldStart { snapshot: None, notice: ignored }),
-        (Some(first), Mismatch::Certain(_)) => {
-            Err(wire::outdated_snapshot(stream_id, first, &ignored))
-        }
-        (Some(_), Mismatch::Possible(cause)) => {
-            let notice = format!("{name} is used unchecked, because events are removed: {cause}");
-            Ok(FoldStart { snapshot: Some(snapshot), notice })
-        }
+    let version = snapshot.info.entry.version;
+    let ignored = format!("the snapshot at version {version} is ignored: {cause}");
+    let Some(first) = removed_below else {
+        return Ok(FoldStart { snapshot: None, notice: ignored });
+    };
+    if let Some(upcaster) = upcaster.filter(|_| record.revisions.is_none())
+        && !has_type_with_step(reader, stream_id, version, upcaster).map_err(wire::read_failed)?
+    {
+        return Ok(FoldStart { snapshot: Some(snapshot), notice: String::new() });
     }
+    // A fold without upcasts checks the versions of its events afterwards.
+    let is_accepted = upcaster.is_none_or(Upcaster::accepts_unconverted);
+    if !is_accepted || matches!(cause, Mismatch::Certain(_)) {
+        return Err(wire::outdated_snapshot(stream_id, first, &ignored));
+    }
+    let notice = format!("the snapshot at version {version} is used unchecked: {cause}");
+    Ok(FoldStart { snapshot: Some(snapshot), notice })
+}
+
+/// Whether an upcast may change an event up to this version, also a removed one.
+fn has_type_with_step(
+    reader: &StateReader,
+    stream_id: &str,
+    last: u64,
+    upcaster: &Upcaster,
+) -> Result<bool, ReadError> {
+    let types = upcaster.types_with_steps_after(0);
+    if types.is_empty() {
+        return Ok(false);
+    }
+    let query = Arc::new(Query { items: vec![QueryItem { types, tags: Vec::new() }] });
+    let mut next = Some(0);
+    while let Some(from) = next {
+        let read = StreamRead { from, last, ..StreamRead::of(stream_id) };
+        let page = reader.without_decryption().read_stream(&read)?;
+        if page.events.iter().any(|recorded| query.matches(&recorded.event())) {
+            return Ok(true);
+        }
+        next = page.next;
+    }
+    let scope = Scope::of(query, EVERYWHERE, u64::MAX);
+    Ok(!Gaps::new(scope).check_stream(reader, stream_id, 0)?.is_empty())
 }

@@ -9,9 +9,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use reckon_api::snapshot_record::SnapshotRecord;
 use reckon_data::aggregate::have_same_values;
 use reckon_data::schemas::upcast::Upcaster;
-use reckon_engine::engine::{Page, RecordedEvent};
+use reckon_engine::engine::{Page, RecordedEvent, SnapshotInfo};
 use reckon_engine::event::EventView;
 use reckon_requests::wire;
 use tonic::Status;
@@ -25,6 +26,14 @@ pub(super) struct SeenVersions {
     upcaster: Upcaster,
     /// The lowest and the highest one of each type that has a version above the first.
     of_types: BTreeMap<String, (u32, u32)>,
+}
+
+/// What a fold knows about the forms in its snapshot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum SnapshotForms {
+    Stored,
+    /// The snapshot may be the result of upcasts, so the fold must not continue it with stored events.
+    Unknown,
 }
 
 /// Compares events with their form in a higher version of their type.
@@ -59,6 +68,14 @@ impl SeenVersions {
         self.of_types.keys().find(has_step).cloned()
     }
 
+    /// Blocks. Whether an upcast at this time would have converted a seen event.
+    fn had_step_at(&self, time_us: u64) -> bool {
+        let earlier = self.upcaster.as_of(time_us);
+        self.of_types.iter().any(|(name, (lowest, _))| {
+            earlier.has_step_between(name, *lowest, earlier.current_version(name))
+        })
+    }
+
     fn may_be_mixed(&self) -> bool {
         let has_several_types = self.of_types.len() > 1;
         let mut versions = self.of_types.values();
@@ -88,21 +105,21 @@ impl SeenVersions {
 }
 
 impl Run<'_> {
-    /// Like [`Self::check_versions`], for a fold that has continued the snapshot with this version.
+    /// Like [`Self::check_versions`], for a fold that has continued this snapshot.
     pub async fn check_versions_since_start(
         &self,
         selection: &Selection,
-        snapshot_version: u64,
+        snapshot: &SnapshotInfo,
         mut seen: SeenVersions,
-    ) -> Result<(), Status> {
+    ) -> Result<SnapshotForms, Status> {
         let later = seen.clone();
         let Some(event_type) = self.look(move |_reader| later.find_type_with_step()).await? else {
-            return Ok(());
+            return Ok(SnapshotForms::Stored);
         };
-        let whole = selection.without_snapshot();
+        let whole = Selection { accept_incomplete: true, ..selection.without_snapshot() };
         let events = Arc::new(self.look(move |reader| whole.open(reader, None)).await??);
         if events.lacks_beginning() {
-            return Err(wire::unknown_schema_versions(snapshot_version, &event_type));
+            return Err(wire::unknown_schema_versions(snapshot.entry.version, &event_type));
         }
         let mut next = events.first;
         while let Some(from) = next {
@@ -115,7 +132,15 @@ impl Run<'_> {
             });
             (seen, next) = noted.await??;
         }
-        self.check_versions(&events, seen, None).await
+        if SnapshotRecord::decode(&snapshot.metadata).revisions.is_none() {
+            let all = seen.clone();
+            let saved_at_us = snapshot.entry.saved_at_us;
+            if self.look(move |_reader| all.had_step_at(saved_at_us)).await? {
+                return Ok(SnapshotForms::Unknown);
+            }
+        }
+        self.check_versions(&events, seen, None).await?;
+        Ok(SnapshotForms::Stored)
     }
 
     /// Checks the events of a finished aggregation that has read this field, or all fields.

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use reckon_api::v1::change_item::Kind;
 use reckon_api::{Reason, v1};
+use reckon_data::schemas::upcast::Upcaster;
 use reckon_delivery::definition::Definition;
 use reckon_delivery::{erasures, removals};
 use reckon_engine::engine::{ReadError, RecordedEvent, StateReader, SubscriptionState};
@@ -14,17 +15,21 @@ use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::wire;
 use tonic::Status;
 
+use super::checkpoint;
 use super::events::{Bound, EventQueue};
+use super::forms::{self, FormCheck};
 use super::losses::Losses;
-use super::{checkpoint, stored_forms};
 
 /// The changes of one call. [`Self::open`] and [`Self::next_batch`] may read files.
 pub struct Feed {
     member: Arc<Member>,
     pub selector: Arc<Selector>,
-    /// The same selector. Its failures concern removed events, and are not reported.
-    removal_selector: Arc<Selector>,
+    /// The same selector. Its failures concern removed and earlier events, and are not reported.
+    quiet_selector: Arc<Selector>,
     upcasts: Option<Upcasting>,
+    /// It runs instead of the next batches.
+    form_check: Option<FormCheck>,
+    keeps_removed: bool,
     accepts_incomplete: bool,
     /// It is valid once `events` and `removals` are sent, if `is_between_appends`.
     checkpoint: v1::ReaderCheckpoint,
@@ -46,20 +51,22 @@ impl Feed {
         member: Arc<Member>,
         state: &SubscriptionState,
         request: &v1::FollowChangesRequest,
+        saved: Option<v1::ReaderCheckpoint>,
         upcasts: Option<Upcasting>,
         copy_id: u64,
     ) -> Result<(Self, v1::ChangeBatch), Status> {
         let compile =
             || Definition::of(state).map_err(|error| Reason::Internal.plain(error.to_string()));
         let Definition { selector, message, .. } = compile()?;
-        let mut checkpoint = match checkpoint::parse(&request.checkpoint)? {
+        let mut checkpoint = match saved {
             None => v1::ReaderCheckpoint { copy_id, ..checkpoint::first(&member, state) },
             Some(saved) => checkpoint::resume(&member, state, saved)?,
         };
-        if let Some(upcasts) = upcasts.as_ref().filter(|_| checkpoint.upcast == Some(false)) {
-            stored_forms::check(&member.reader(), &selector, &upcasts.current(), &checkpoint)?;
+        match (&upcasts, checkpoint.upcast) {
+            (None, _) => checkpoint.upcast = Some(false),
+            (Some(upcasts), None) => forms::confirm(&mut checkpoint, &upcasts.current()),
+            (Some(_), Some(_)) => {}
         }
-        checkpoint.upcast = Some(upcasts.is_some());
         let losses = Losses::new(
             message.name,
             Arc::clone(&selector),
@@ -73,8 +80,10 @@ impl Feed {
         let mut feed = Self {
             member,
             selector,
-            removal_selector: compile()?.selector,
+            quiet_selector: compile()?.selector,
             upcasts,
+            form_check: None,
+            keeps_removed: request.keep_removed,
             accepts_incomplete: request.accept_incomplete,
             checkpoint,
             is_between_appends: true,
@@ -109,7 +118,15 @@ impl Feed {
         if let Some(failure) = self.failure.take() {
             return Err(failure);
         }
-        let changes = self.read(&self.member.reader()).map_err(wire::read_failed)?;
+        let reader = self.member.reader();
+        let upcaster = self.upcasts.as_ref().map(Upcasting::current);
+        if let Some(new) = upcaster.as_ref().filter(|it| !forms::are_current(&self.checkpoint, it))
+        {
+            self.check_forms(&reader, new)?;
+            self.bound.is_end = false;
+            return self.finish(Vec::new());
+        }
+        let changes = self.read(&reader, upcaster.as_ref()).map_err(wire::read_failed)?;
         let has_event = matches!(changes.last(), Some(Kind::Event(_)));
         if let Some(failure) = self.failure.take_if(|_| !has_event) {
             return Err(failure);
@@ -117,7 +134,27 @@ impl Feed {
         self.finish(changes)
     }
 
-    fn read(&mut self, reader: &StateReader) -> Result<Vec<Kind>, ReadError> {
+    /// Compares the next part of the copy with new upcasts.
+    fn check_forms(&mut self, reader: &StateReader, new: &Upcaster) -> Result<(), Status> {
+        let mut check = if let Some(running) = self.form_check.take() {
+            running
+        } else {
+            let selector = Arc::clone(&self.quiet_selector);
+            FormCheck::begin(reader, selector, new.clone(), &self.checkpoint, self.keeps_removed)?
+        };
+        if check.advance(reader)? {
+            forms::confirm(&mut self.checkpoint, &check.current);
+        } else {
+            self.form_check = Some(check);
+        }
+        Ok(())
+    }
+
+    fn read(
+        &mut self,
+        reader: &StateReader,
+        upcaster: Option<&Upcaster>,
+    ) -> Result<Vec<Kind>, ReadError> {
         let history = checkpoint::history(&self.member);
         // An event loses its data if its key is erased when it is converted. So none follows its erasure with data.
         let erased =
@@ -126,7 +163,7 @@ impl Feed {
         if self.events.is_empty() {
             self.advance(reader)?;
         }
-        for event in self.convert_events() {
+        for event in self.convert_events(upcaster) {
             let earlier = self.removals.partition_point(|it| it.position < event.position);
             changes.extend(self.removals.drain(..earlier).map(Kind::Removal));
             changes.push(Kind::Event(event));
@@ -153,7 +190,7 @@ impl Feed {
         let checkpoint = &mut self.checkpoint;
         if checkpoint.lacks_removals {
             self.removals =
-                removals::after_name(reader, &self.removal_selector, &mut self.examined)?.into();
+                removals::after_name(reader, &self.quiet_selector, &mut self.examined)?.into();
             checkpoint.lacks_removals = self.examined.is_some();
             return Ok(());
         }
@@ -161,7 +198,7 @@ impl Feed {
             self.bound = self.queue.read(reader)?;
         }
         let from = checkpoint.next_position.max(checkpoint.removals_from);
-        let page = removals::within(reader, &self.removal_selector, from..self.bound.position)?;
+        let page = removals::within(reader, &self.quiet_selector, from..self.bound.position)?;
         checkpoint.next_position = page.ends_at.unwrap_or(self.bound.position);
         checkpoint.lacks_removals = page.lacks_removals;
         self.is_between_appends = page.ends_at.is_some() || self.bound.is_between_appends;
@@ -170,11 +207,10 @@ impl Feed {
         Ok(())
     }
 
-    fn convert_events(&mut self) -> Vec<v1::Event> {
-        let Some(upcasts) = self.upcasts.as_ref().filter(|_| !self.events.is_empty()) else {
+    fn convert_events(&mut self, upcaster: Option<&Upcaster>) -> Vec<v1::Event> {
+        let Some(upcaster) = upcaster else {
             return self.events.drain(..).map(|event| wire::event(&event)).collect();
         };
-        let upcaster = upcasts.current();
         let (mut converted, failure) = upcaster.upcast_until_failure(&self.events);
         self.events.drain(..converted.len());
         if let Some(failure) = failure {

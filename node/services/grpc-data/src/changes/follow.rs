@@ -42,7 +42,8 @@ impl ChangesService {
         let member = self.admission.open_store()?;
         let stalls = StallGuard::admit(&member, None, deadline).await?;
         catch_up(&member, deadline).await?;
-        let has_converted = checkpoint::parse(&request.checkpoint)?.is_some_and(|it| it.upcast());
+        let saved = checkpoint::parse(&request.checkpoint)?;
+        let has_converted = saved.is_some_and(|it| it.upcast());
         let upcasts = self
             .upcasts
             .admit(request.upcast || has_converted, request.accept_unconverted, &member, deadline)
@@ -51,7 +52,7 @@ impl ChangesService {
         let (reading, state) = (Arc::clone(&member), Arc::clone(&found.state));
         let (_time, copy_id) = (self.admission.node().environment().new_id)().as_u64_pair();
         let opened = admission::read_state(&member, deadline, move |_| {
-            Ok(Feed::open(reading, &state, &request, upcasts, copy_id))
+            Ok(Feed::open(reading, &state, &request, saved, upcasts, copy_id))
         });
         let (feed, first) = opened.await??;
         let call = Call {

@@ -6,9 +6,9 @@ mod checkpoint;
 mod events;
 mod feed;
 mod follow;
+mod forms;
 mod losses;
 mod report;
-mod stored_forms;
 
 use std::sync::Arc;
 

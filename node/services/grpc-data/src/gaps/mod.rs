@@ -56,6 +56,14 @@ pub(crate) struct Gap {
     pub doubt: bool,
 }
 
+impl Scope {
+    /// The selected events of all streams and times.
+    pub fn of(select: Arc<dyn Select>, positions: RangeInclusive<u64>, deleted_since: u64) -> Self {
+        let select = Some(select);
+        Self { select, include_system: true, positions, times: EVERYWHERE, deleted_since }
+    }
+}
+
 impl Gaps {
     pub fn new(scope: Scope) -> Self {
         let watch = LossWatch::new(scope.times.clone(), scope.deleted_since);

@@ -1,5 +1,5 @@
 //! `Erase`: erases a key, waits until the erasure has reached the backup locations, and fails if data of the key's streams
-//! stays readable.
+//! stays readable, or a bucket keeps the key.
 
 use std::sync::Arc;
 
@@ -7,7 +7,8 @@ use futures::FutureExt as _;
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_engine::engine::FeatureLevel;
-use reckon_engine::engine::keys::{KeyLookUp as _, Keys, RuleTarget};
+use reckon_engine::engine::keys::{Key, KeyLookUp as _, Keys, RuleTarget};
+use reckon_member::keys::origins::{self, OriginFolder};
 use reckon_member::keys::status::{LocationProblem, check_location, is_versioned};
 use reckon_member::keys::{self, reports};
 use reckon_member::node::Node;
@@ -16,7 +17,7 @@ use reckon_requests::admission::read_state;
 use reckon_requests::leading::{Leading, until};
 use reckon_requests::{leader_handlers, wire};
 use reckon_retention::uncovered::{Search, Wanted};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 use tonic::Status;
 
 use super::StreamsService;
@@ -51,12 +52,20 @@ async fn erase_here(
     if outcome.changed {
         service.erasure_searches.forget(&name);
     }
+    let restored = member.reader().restored_us() > 0 || node.store().origin().is_some();
     let streams = streams_of(&name, &rules);
     // Without a rule for the key, any stream may have used it.
     let knows_streams = is_stream || streams.len() > 1;
     let uncovered = match (request.accept_uncovered, knows_streams) {
         (false, true) => {
             require_covered(service, &member, &name, streams, halfway()).await?;
+            // These come last: a caller who accepts them must know that no other data is readable.
+            if let Some(key) = outcome.keys.first().filter(|_| restored) {
+                require_no_origin(node, &member, key, halfway()).await?;
+            }
+            if let Some(url) = versioned_locations.first() {
+                return Err(kept_in_versions(&name, url, versioned_locations.len() - 1));
+            }
             Vec::new()
         }
         (false, false) => return Err(unknown_streams(&name)),
@@ -79,7 +88,7 @@ async fn erase_here(
         changed: outcome.changed,
         backup_locations: other_locations.len() as u32,
         versioned_locations,
-        restored: member.reader().restored_us() > 0 || node.store().origin().is_some(),
+        restored,
     })
 }
 
@@ -127,6 +136,39 @@ async fn require_covered(
         describe(&unexamined)
     );
     Err(Reason::ErasureIncomplete.status(message, [("key", key)]))
+}
+
+/// Fails if a backup location also has the backups from which this store was restored, with the key.
+async fn require_no_origin(
+    node: &Node,
+    member: &Member,
+    key: &Key,
+    give_up: Instant,
+) -> Result<(), Status> {
+    let unexamined = |cause: &dyn std::fmt::Display| {
+        let message = format!(
+            "the key is erased, but the backups of this store's origin cannot be examined: {cause}; repeat the request"
+        );
+        Reason::ErasureIncomplete.status(message, [("key", &key.name)])
+    };
+    let finding = timeout_at(give_up, origins::find_key(node, member, key.id)).await;
+    let found = finding.map_err(|it| unexamined(&it))?.map_err(|it| unexamined(&it))?;
+    let Some(OriginFolder { url, cluster_id }) = found else { return Ok(()) };
+    let message = format!(
+        "the key is erased, but the backups of the store {cluster_id} at {url} still have it; erase it in that store \
+         too, or delete its subfolders except archives/ if this store has replaced it; accept_uncovered leaves it"
+    );
+    Err(Reason::DataUncovered.status(message, [("key", &key.name), ("cluster_id", &cluster_id)]))
+}
+
+fn kept_in_versions(key: &str, url: &str, further: usize) -> Status {
+    let further = if further == 0 { "" } else { " and at others in `reckon key status`" };
+    let message = format!(
+        "the key is erased, and no other data of its streams is readable, but old versions of objects may keep the key \
+         at the backup location {url}{further}; delete these versions, let them expire, or replace and destroy the \
+         master key. The store cannot check that, so confirm it with accept_uncovered"
+    );
+    Reason::DataUncovered.status(message, [("key", key), ("url", url)])
 }
 
 fn unknown_streams(key: &str) -> Status {

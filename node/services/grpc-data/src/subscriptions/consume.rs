@@ -54,7 +54,10 @@ impl SubscriptionsService {
         let requests = lease.limit_requests(requests);
         let answers = self.connect_consumer(slot, open, requests, arrival).await?;
         let answers = stream::unfold((answers, permit), |(mut answers, permit)| async move {
-            let answer = answers.next().await?;
+            let mut answer = answers.next().await?;
+            if let Ok(answer) = &mut answer {
+                permit.hide_secrets(answer).await;
+            }
             // The answer may have events from after a revocation.
             Some((permit.check_revocations().await.and(answer), (answers, permit)))
         });
@@ -342,8 +345,7 @@ pub(super) fn delivery(delivery: &Delivery<RecordedEvent>, event: v1::Event) -> 
     let key = if *delivery.key == *delivery.event.stream_id() {
         String::new()
     } else if delivery.event.has_lost_data() {
-        // The key may quote the data. Different keys must stay different, because each has its own epoch.
-        format!("erased-{:016x}", ERASED_KEYS.hash_one(&*delivery.key))
+        erased_name(&delivery.key, &ERASED_KEYS)
     } else {
         delivery.key.to_string()
     };
@@ -355,6 +357,11 @@ pub(super) fn delivery(delivery: &Delivery<RecordedEvent>, event: v1::Event) -> 
         key,
         epoch: delivery.epoch,
     }
+}
+
+/// Replaces a key that may quote erased data. Different keys must stay different, because each has its own epoch.
+fn erased_name(key: &str, secret: &RandomState) -> String {
+    format!("erased-{:016x}", secret.hash_one(key))
 }
 
 /// Returns the messages after the first one, to forward them once the leader has accepted the consumer.
@@ -404,4 +411,18 @@ fn leader_status(status: &Status) -> Status {
 
 pub(super) fn wrap(message: ToConsumer) -> v1::ConsumeResponse {
     v1::ConsumeResponse { message: Some(message), definition: None }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn erased_key_gets_a_stable_unguessable_name() {
+        let name = erased_name("Lovelace", &ERASED_KEYS);
+        assert!(!name.contains("Lovelace"), "{name}");
+        assert_eq!(name, erased_name("Lovelace", &ERASED_KEYS));
+        assert_ne!(name, erased_name("Hopper", &ERASED_KEYS));
+        assert_ne!(name, erased_name("Lovelace", &RandomState::new()));
+    }
 }

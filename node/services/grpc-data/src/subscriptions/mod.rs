@@ -11,7 +11,6 @@ mod lease;
 mod on_leader;
 mod parked;
 mod pulse;
-mod secrets;
 mod start;
 mod waking;
 
@@ -53,8 +52,8 @@ leader_handlers! {
     SubscriptionsService, |this, leading, request|;
     create(CreateSubscriptionRequest) -> CreateSubscriptionResponse => this.create_here(leading, request).await;
     update(UpdateSubscriptionRequest) -> UpdateSubscriptionResponse => this.update_here(leading, request).await;
-    get_in_full(GetSubscriptionRequest) -> GetSubscriptionResponse => this.get_here(leading, request).await;
-    list_in_full(ListSubscriptionsRequest) -> ListSubscriptionsResponse => this.list_here(leading, request).await;
+    get(GetSubscriptionRequest) -> GetSubscriptionResponse => this.get_here(leading, request).await;
+    list(ListSubscriptionsRequest) -> ListSubscriptionsResponse => this.list_here(leading, request).await;
     delete(DeleteSubscriptionRequest) -> DeleteSubscriptionResponse => this.delete_here(leading, request).await;
     exists(ExistsSubscriptionRequest) -> ExistsSubscriptionResponse => this.exists_here(leading, request).await;
     reset(ResetSubscriptionRequest) -> ResetSubscriptionResponse => this.reset_here(leading, request).await;

@@ -186,7 +186,7 @@ impl Consumer {
             && (self.presenter.has_encrypted_targets
                 || (self.has_encrypted_events && nack.ids.len() > 1))
         {
-            "(not kept: it may quote another, encrypted event)".clone_into(&mut nack.reason);
+            reckon_requests::wire::REASON_NOT_KEPT.clone_into(&mut nack.reason);
         }
         self.attachment.settle(request)
     }

@@ -18,14 +18,17 @@ const WRITES: [&str; 3] = ["Streams/Append", "Snapshots/Save", "Subscriptions/Ac
 
 impl Guard {
     /// One request and one answer.
-    pub async fn unary<M: Demand, T, F: Future<Output = Result<T, Status>>>(
+    pub async fn unary<M: Demand, T: Send + 'static, F: Future<Output = Result<T, Status>>>(
         self: &Arc<Self>,
         method: &'static str,
         mut request: Request<M>,
         handler: impl FnOnce(Request<M>) -> F,
     ) -> Result<Response<T>, Status> {
         let permit = self.admit(method, &mut request).await?;
-        let answer = handler(request).await;
+        let mut answer = handler(request).await;
+        if let (Some(permit), Ok(answer)) = (&permit, &mut answer) {
+            permit.hide_secrets(answer).await;
+        }
         check_after_read(permit, method).await?;
         answer.map(Response::new)
     }

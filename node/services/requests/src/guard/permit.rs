@@ -1,11 +1,12 @@
 //! The permission for one call. A streaming call loses it when its token expires or is revoked, or the policy changes.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
 use reckon_api::Reason;
-use reckon_security::right::Rights;
+use reckon_security::right::{Action, Resource, Rights};
 use tonic::Status;
 
 use super::audited::Audited;
@@ -15,6 +16,7 @@ use super::{Call, Guard};
 use crate::answer::Pages;
 use crate::audit::{Act, Entry};
 use crate::callers::{Caller, Lease, Refusal};
+use crate::wire;
 
 /// An admitted call. A call with a stream of requests has it in its extensions, and must check each message.
 #[derive(Debug, Clone)]
@@ -69,6 +71,29 @@ impl Permit {
     pub async fn check_revocations(&self) -> Result<(), Status> {
         let checked = self.guard.callers.check_revocations(&self.caller).await;
         checked.map_err(|refusal| self.guard.refuse(self.call, Some(&self.caller), refusal))
+    }
+
+    /// Hides the secrets of sinks in an answer, unless the caller may consume or change their subscriptions. The node that
+    /// receives a call decides that, because the leader sees only the member that has forwarded it.
+    pub async fn hide_secrets(&self, answer: &mut (dyn Any + Send)) {
+        let mut has_sinks = false;
+        wire::visit_sinks(answer, |_| has_sinks = true);
+        if !has_sinks {
+            return;
+        }
+        let caller = if self.is_current() {
+            Some(Arc::clone(&self.caller))
+        } else {
+            Box::pin(self.guard.callers.identify_again(&self.caller)).await.ok()
+        };
+        wire::visit_sinks(answer, |definition| {
+            let resource = Resource::Subscription(&definition.name);
+            let allows =
+                |action| caller.as_ref().is_some_and(|it| it.rights().allows(action, resource));
+            if !allows(Action::SubscriptionConsume) && !allows(Action::SubscriptionCreate) {
+                wire::hide_sink_secrets(definition);
+            }
+        });
     }
 
     /// Returns the permit with its current rights after each change of the policy. The call must end at the first error.
@@ -170,15 +195,18 @@ struct LimitedAnswer<T> {
     permit: Permit,
 }
 
-async fn next_page<T>(
+async fn next_page<T: Send + 'static>(
     answer: Option<LimitedAnswer<T>>,
 ) -> Option<(Result<T, Status>, Option<LimitedAnswer<T>>)> {
     let mut answer = answer?;
-    let page = tokio::select! {
+    let mut page = tokio::select! {
         biased;
         status = &mut answer.lapse => Err(status),
         page = answer.pages.next() => page?,
     };
+    if let Ok(page) = &mut page {
+        answer.permit.hide_secrets(page).await;
+    }
     // The page may have events from after a revocation.
     let page = if page.is_ok() { answer.permit.check_revocations().await.and(page) } else { page };
     let rest = page.is_ok().then_some(answer);

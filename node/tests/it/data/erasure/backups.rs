@@ -78,6 +78,21 @@ async fn older_backup_does_not_restore_erased_data() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erasure_fails_while_origin_has_the_key() {
+    let (origin, origin_client) = start_with_users(1, &[]).await;
+    let (_folder, url) = back_up(&origin.nodes[0]);
+    let restored = start_empty(1).await;
+    restore(&restored, &url).await.unwrap();
+    reckon(&restored.nodes[0], &["backup", "create", "--to", &url]);
+    let client = restored.nodes[0].connect();
+    let refused = client.erase_stream("user-1").await.unwrap_err();
+    assert_eq!(refused.reason(), Some(Reason::DataUncovered), "{refused}");
+
+    origin_client.erase_stream("user-1").await.unwrap();
+    client.erase_stream("user-1").await.unwrap();
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn restore_needs_master_key_and_key_table() {
     let (store, _client) = start_with_users(1, &[]).await;
     let (folder, url) = back_up(&store.nodes[0]);

@@ -5,7 +5,7 @@ use reckon_api::client::Client;
 use reckon_api::v1;
 use reckon_testkit::{eventually, reckon, reckon_fails};
 
-use super::{SECRET, master_folder, start_with_users};
+use super::{SECRET, add_master_key, master_folder, start_with_users};
 use crate::client_calls::{
     TestConsumer, all_events, create, event, events, get, health, stream_version,
 };
@@ -123,4 +123,34 @@ async fn missing_master_key_is_named_and_permits_discards() {
     let position = first.event.unwrap().position.to_string();
     reckon(&store.nodes[0], &["subscription", "discard", "mail", "--position", &position, "--yes"]);
     parked_texts(&client, 1).await;
+    let waiting = health(&client).await.remove(0);
+    assert!(waiting.stalled && waiting.reason.contains("master key"), "{waiting:?}");
+
+    store.nodes[0].kill();
+    add_master_key(&store.nodes[0], 1);
+    store.nodes[0].start();
+    store.ready().await;
+    let mut consumer = TestConsumer::connect(&client, "mail").await;
+    assert_eq!(consumer.take(1).await, events(&[("user-2", 0)]), "the held event follows");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replay_without_master_key_stalls_the_subscription() {
+    let (mut store, client) = start_with_users(1, &[]).await;
+    create(&client, all_events("mail")).await.expect("a subscription");
+    let mut consumer = TestConsumer::connect(&client, "mail").await;
+    for _ in 0..2 {
+        let delivery = consumer.next().await;
+        consumer.park(&delivery, "broken");
+    }
+    parked_texts(&client, 2).await;
+    consumer.close().await;
+    store.nodes[0].kill();
+    std::fs::remove_file(master_folder(&store.nodes[0]).join("key-1")).unwrap();
+    store.nodes[0].start();
+    store.ready().await;
+
+    reckon(&store.nodes[0], &["subscription", "replay", "mail", "--all"]);
+    let waiting = health(&client).await.remove(0);
+    assert!(waiting.stalled && waiting.reason.contains("master key"), "{waiting:?}");
 }

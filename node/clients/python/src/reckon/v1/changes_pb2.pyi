@@ -110,7 +110,7 @@ class ReportReaderResponse(_message.Message):
     def __init__(self, shared: _Optional[bool] = ...) -> None: ...
 
 class ReaderCheckpoint(_message.Message):
-    __slots__ = ("next_position", "history", "last_change", "newest", "start_from", "started_at", "removals_from", "lacks_removals", "erasures", "last_listing", "copy_id", "upcast", "selection")
+    __slots__ = ("next_position", "history", "last_change", "newest", "start_from", "started_at", "removals_from", "lacks_removals", "erasures", "last_listing", "copy_id", "upcast", "schemas_until_us", "selection")
     NEXT_POSITION_FIELD_NUMBER: _ClassVar[int]
     HISTORY_FIELD_NUMBER: _ClassVar[int]
     LAST_CHANGE_FIELD_NUMBER: _ClassVar[int]
@@ -123,6 +123,7 @@ class ReaderCheckpoint(_message.Message):
     LAST_LISTING_FIELD_NUMBER: _ClassVar[int]
     COPY_ID_FIELD_NUMBER: _ClassVar[int]
     UPCAST_FIELD_NUMBER: _ClassVar[int]
+    SCHEMAS_UNTIL_US_FIELD_NUMBER: _ClassVar[int]
     SELECTION_FIELD_NUMBER: _ClassVar[int]
     next_position: int
     history: int
@@ -136,8 +137,9 @@ class ReaderCheckpoint(_message.Message):
     last_listing: HistoryMark
     copy_id: int
     upcast: bool
+    schemas_until_us: int
     selection: int
-    def __init__(self, next_position: _Optional[int] = ..., history: _Optional[int] = ..., last_change: _Optional[_Union[HistoryMark, _Mapping]] = ..., newest: _Optional[_Union[HistoryMark, _Mapping]] = ..., start_from: _Optional[_Union[_subscription_pb2.StartFrom, _Mapping]] = ..., started_at: _Optional[int] = ..., removals_from: _Optional[int] = ..., lacks_removals: _Optional[bool] = ..., erasures: _Optional[_Union[ErasureCursor, _Mapping]] = ..., last_listing: _Optional[_Union[HistoryMark, _Mapping]] = ..., copy_id: _Optional[int] = ..., upcast: _Optional[bool] = ..., selection: _Optional[int] = ...) -> None: ...
+    def __init__(self, next_position: _Optional[int] = ..., history: _Optional[int] = ..., last_change: _Optional[_Union[HistoryMark, _Mapping]] = ..., newest: _Optional[_Union[HistoryMark, _Mapping]] = ..., start_from: _Optional[_Union[_subscription_pb2.StartFrom, _Mapping]] = ..., started_at: _Optional[int] = ..., removals_from: _Optional[int] = ..., lacks_removals: _Optional[bool] = ..., erasures: _Optional[_Union[ErasureCursor, _Mapping]] = ..., last_listing: _Optional[_Union[HistoryMark, _Mapping]] = ..., copy_id: _Optional[int] = ..., upcast: _Optional[bool] = ..., schemas_until_us: _Optional[int] = ..., selection: _Optional[int] = ...) -> None: ...
 
 class HistoryMark(_message.Message):
     __slots__ = ("position", "epoch_us", "id_hash")

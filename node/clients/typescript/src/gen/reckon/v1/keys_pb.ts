@@ -585,8 +585,7 @@ export type KeyLocation = Message<"reckon.v1.KeyLocation"> & {
   problem: string;
 
   /**
-   * The objects have version ids, so the bucket may keep erased keys in old versions. True for a bucket with versioning
-   * or an object lock, and for every bucket of Google Cloud Storage.
+   * The bucket keeps old versions of its objects, which may have erased keys: it has versioning or an object lock.
    *
    * @generated from field: bool versioned = 3;
    */
@@ -665,7 +664,8 @@ export type EraseRequest = Message<"reckon.v1.EraseRequest"> & {
   } | { case: undefined; value?: undefined };
 
   /**
-   * Succeeds although data of the key's streams stays readable, or was not examined. `uncovered` then names it.
+   * Succeeds although data of the key's streams stays readable, or was not examined. `uncovered` then names it. Also
+   * accepts that a backup location keeps the key in old versions, or in the backups from which this store was restored.
    *
    * @generated from field: bool accept_uncovered = 3;
    */
@@ -732,7 +732,7 @@ export type EraseResponse = Message<"reckon.v1.EraseResponse"> & {
   examined: boolean;
 
   /**
-   * The URLs of the backup locations that may keep the key in old versions of objects: see `KeyLocation.versioned`.
+   * Only with `accept_uncovered`: the URLs of the backup locations that may keep the key in old versions of objects.
    * Their current objects no longer have it.
    *
    * @generated from field: repeated string versioned_locations = 8;

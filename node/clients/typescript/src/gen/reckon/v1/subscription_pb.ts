@@ -422,7 +422,8 @@ export type Sink = Message<"reckon.v1.Sink"> & {
   concurrency: number;
 
   /**
-   * Sent with every request. Do not put secrets here: the definition is stored in the replicated log.
+   * Sent with every request. Do not put secrets here: the definition is stored in the replicated log. A caller that may
+   * only list the subscription gets `<hidden>` for each value, and an update with it keeps the stored one.
    *
    * @generated from field: map<string, string> headers = 6;
    */
