@@ -17,10 +17,11 @@ use crate::lock::{self, Lock};
 use crate::manifest::{
     FORMAT_VERSION, File, FirstChange, FirstEvent, LastLog, Manifest, Times, state_of,
 };
+use crate::plan::share::Share;
 use crate::repository::Folder;
 use crate::revocations::RevocationList;
 use crate::upload::{Contents, upload};
-use crate::verify::{Thoroughness, verify_files};
+use crate::verify::{Thoroughness, verify_contents, verify_files};
 
 /// The state to back up, and the properties of its store.
 #[derive(Debug)]
@@ -95,7 +96,13 @@ async fn write(
         let keyring = (!needed.iter().eq(reader.keys().masters().keys())).then_some(keyring);
         check_keys(folder, &manifest, &checkpoint.state, keyring, Some(reader), job).await?;
     }
-    let missing = find_unusable_files(folder, &manifest, lock, job).await?;
+    let mut missing = find_unusable_files(folder, &manifest, lock, job).await?;
+    if source.thoroughness == Thoroughness::Contents {
+        let reused = manifest.objects().filter(|file| !missing.contains(&file.digest));
+        let share = Share { previous_us: last_backup_us(folder).await?, now_us: source.created_us };
+        let due = share.select(reused, |file| (&file.digest, file.bytes));
+        missing.extend(find_damaged_files(folder, due, job).await?);
+    }
     let is_missing = |file: &File| missing.contains(&file.digest);
 
     job.begin_phase(Phase::Uploading, manifest.bytes());
@@ -185,6 +192,34 @@ async fn find_unusable_files<'a>(
         }
     }
     Ok(unusable)
+}
+
+/// When the last backup began. 0: there is none, or its manifest cannot be read.
+async fn last_backup_us(folder: &Folder) -> Result<u64, BackupError> {
+    let Some(id) = folder.ids().await?.pop() else { return Ok(0) };
+    Ok(folder.manifest(&id).await.map_or(0, |last| last.created_us))
+}
+
+/// The digests of those files whose contents are wrong.
+async fn find_damaged_files<'a>(
+    folder: &Folder,
+    files: Vec<&'a File>,
+    job: &mut Job,
+) -> Result<Vec<&'a String>, BackupError> {
+    if !files.is_empty() {
+        job.begin_phase(Phase::Verifying, files.iter().map(|file| file.bytes).sum());
+    }
+    let mut damaged = Vec::new();
+    for file in files {
+        match verify_contents(folder, file, job).await {
+            Err(error @ BackupError::Damaged { .. }) => {
+                tracing::warn!(%error, "a damaged file of earlier backups is written again");
+                damaged.push(&file.digest);
+            }
+            verified => verified?,
+        }
+    }
+    Ok(damaged)
 }
 
 /// A checkpoint without any wrapped key, and the summary of its keys.

@@ -6,11 +6,12 @@ use reckon_engine::encryption::Keyring;
 use reckon_engine::engine::StateReader;
 
 use crate::error::BackupError;
-use crate::increments::Files;
+use crate::increments::{Files, Opened};
 use crate::job::{Job, Phase};
 use crate::keys::check_keys;
 use crate::manifest::{File, Manifest};
 use crate::object::{Object, label};
+use crate::plan::share::Share;
 use crate::repository::Folder;
 use crate::restore::{fetch_checkpoint, fetch_last_checkpoint};
 use crate::select::Selection;
@@ -53,6 +54,21 @@ pub async fn verify(
     Ok(manifest)
 }
 
+/// Verifies a share of the files and increments of a point.
+pub async fn verify_share(
+    folder: &Folder,
+    selection: &Selection,
+    share: Share,
+    job: &mut Job,
+) -> Result<(), BackupError> {
+    let files = share.select(selection.backup.objects().cloned(), |it| (&it.digest, it.bytes));
+    verify_files(folder, &files, Thoroughness::Contents, job).await?;
+    for listed in share.select(&selection.increments, |it| (&it.id, it.bytes)) {
+        Opened::open(folder, listed).await?.verify(job).await?;
+    }
+    Ok(())
+}
+
 /// Verifies that the folder has the keys of a point; see [`check_keys`].
 pub(super) async fn verify_keys(
     folder: &Folder,
@@ -92,15 +108,9 @@ pub async fn verify_files(
                 job.check()?;
                 continue;
             }
-            Some(_) => match Object::of_file(folder, file).read(file, job, |_piece| ()).await {
+            Some(_) => match verify_contents(folder, file, job).await {
                 Ok(()) => continue,
-                Err(damage @ BackupError::Damaged { .. }) => {
-                    let mark = folder.damage_mark_path(&file.digest);
-                    if let Err(error) = folder.put(&mark, Vec::new()).await {
-                        tracing::warn!(%error, "a damaged file of a backup is not marked");
-                    }
-                    damage
-                }
+                Err(damage @ BackupError::Damaged { .. }) => damage,
                 Err(error) => return Err(first_damage.unwrap_or(error)),
             },
         };
@@ -111,6 +121,21 @@ pub async fn verify_files(
         None if thoroughness == Thoroughness::Sizes => probe_files(folder, files, job).await,
         None => Ok(()),
     }
+}
+
+/// Reads a file, and marks it if its contents are wrong.
+pub(super) async fn verify_contents(
+    folder: &Folder,
+    file: &File,
+    job: &mut Job,
+) -> Result<(), BackupError> {
+    let read = Object::of_file(folder, file).read(file, job, |_piece| ()).await;
+    if matches!(read, Err(BackupError::Damaged { .. }))
+        && let Err(error) = folder.put(&folder.damage_mark_path(&file.digest), Vec::new()).await
+    {
+        tracing::warn!(%error, "a damaged file of a backup is not marked");
+    }
+    read
 }
 
 /// Fails unless the first byte of each file can be read.

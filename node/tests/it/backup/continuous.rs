@@ -12,7 +12,8 @@ use reckon_api::v1::restore_request::Point;
 use reckon_testkit::{NodeProcess, RequestFault, S3Server, eventually, reckon};
 
 use super::support::{
-    BackupFolder, append, append_large_file, back_up, list, read_everything, restore, verify,
+    BackupFolder, append, append_large_file, back_up, flip_last_bit, list, read_everything,
+    restore, verify,
 };
 use super::uploads::{
     append_and_upload, check_point, increments, prepare, start, start_empty, uploaded,
@@ -188,6 +189,33 @@ async fn failed_verification_causes_a_backup() {
     verify(node, &url, "").await.expect_err("the chain is damaged");
     let end = append_and_upload(node, "c").await;
     assert_eq!(verify(node, &url, "").await.expect("a verification").position, end);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn leader_finds_damage_without_a_verification() {
+    for is_in_increment in [false, true] {
+        let folder = BackupFolder::new();
+        let mut store = prepare(1, &folder.url());
+        start(&mut store).await;
+        let node = &mut store.nodes[0];
+        append_and_upload(node, "a").await;
+        let first = increments(&folder).pop().expect("an increment");
+        append_and_upload(node, "b").await;
+        node.terminate();
+        let damaged = if is_in_increment { vec![first] } else { folder.files() };
+        for path in &damaged {
+            flip_last_bit(path);
+        }
+        start(&mut store).await;
+        let node = &store.nodes[0];
+        eventually("the leader has made a second backup", || async {
+            append(node, "later").await;
+            (folder.manifests().len() > 1).then_some(())
+        })
+        .await;
+        uploaded(node).await;
+        verify(node, &folder.url(), "").await.expect("the newest point is intact");
+    }
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

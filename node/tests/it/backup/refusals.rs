@@ -12,8 +12,8 @@ use reckon_testkit::{NodeProcess, Store, reckon, reckon_fails, sorted_entries};
 use tonic_types::StatusExt as _;
 
 use super::support::{
-    BackupFolder, FREQUENT_SEALS, append, back_up, empty_nodes, list, read_everything, restore,
-    start_founder, verify,
+    BackupFolder, FREQUENT_SEALS, append, back_up, empty_nodes, flip_last_bit, list,
+    read_everything, restore, start_founder, verify,
 };
 
 async fn store_with_event() -> Store {
@@ -93,11 +93,7 @@ async fn backup_repairs_what_a_verification_found() {
     let (node, url) = (&store.nodes[0], target.url());
     let first = back_up(node, &url).await.expect("a backup").backup.expect("one").id;
     back_up(node, &url).await.expect("a backup");
-    for path in target.files() {
-        let mut damaged = fs::read(&path).expect("a file");
-        damaged[0] ^= 1;
-        fs::write(&path, damaged).expect("damage");
-    }
+    target.files().iter().for_each(|path| flip_last_bit(path));
     verify(node, &url, "").await.expect_err("damaged");
     let prune = ["backup", "prune", "--to", &url, "--keep-last", "1"];
     for command in [prune.to_vec(), [&prune[..], &["--dry-run"]].concat()] {
@@ -106,6 +102,16 @@ async fn backup_repairs_what_a_verification_found() {
     back_up(node, &url).await.expect("a backup");
     verify(node, &url, "").await.expect("the files are written again");
     assert!(reckon(node, &prune).contains(&first));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn backup_repairs_the_files_that_it_reuses() {
+    let (target, store) = (BackupFolder::new(), store_with_event().await);
+    let (node, url) = (&store.nodes[0], target.url());
+    back_up(node, &url).await.expect("a backup");
+    target.files().iter().for_each(|path| flip_last_bit(path));
+    back_up(node, &url).await.expect("a backup");
+    verify(node, &url, "").await.expect("the files are written again");
 }
 
 /// Changes the only manifest, and gives it the name that fits its new content.

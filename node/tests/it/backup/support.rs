@@ -222,3 +222,9 @@ pub async fn expect_events_on_all_nodes(store: &Store, expected: &[v1::Event]) {
         }
     }
 }
+
+pub fn flip_last_bit(path: &std::path::Path) {
+    let mut contents = std::fs::read(path).expect("a file");
+    *contents.last_mut().expect("a byte") ^= 1;
+    std::fs::write(path, contents).expect("damage");
+}

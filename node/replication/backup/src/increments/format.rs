@@ -108,6 +108,15 @@ impl<'a> Opened<'a> {
         Ok(increment)
     }
 
+    /// Reads the rest of the object, and checks its digests.
+    pub async fn verify(mut self, job: &mut Job) -> Result<(), BackupError> {
+        self.read_increment(job).await?;
+        for file in &self.head.manifest.files {
+            self.object.read(file, job, |_| ()).await?;
+        }
+        Ok(())
+    }
+
     /// Reads the rest of the object, and returns the part of the increment that an earlier checkpoint lacks.
     pub async fn receive(
         &mut self,

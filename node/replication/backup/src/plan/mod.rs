@@ -6,9 +6,11 @@
 //! | [`chain`] | which increments continue a backup, and their gaps | lists, verifications, restores, standbys, uploads |
 //! | [`time`] | which point has the state of a time, and what it may lack | restores and their dry runs |
 //! | [`removal`] | which backups stay, and which of them keep their increments | prunes and their dry runs |
+//! | [`share`] | which objects are read again now | backups, and the continuous backup |
 
 pub mod chain;
 pub mod removal;
+pub mod share;
 #[cfg(test)]
 mod tests;
 pub mod time;

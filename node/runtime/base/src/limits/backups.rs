@@ -59,7 +59,14 @@ pub const INCREMENT_RETRY_DELAY_MIN: Duration = Duration::from_millis(500);
 pub const INCREMENT_RETRY_DELAY_MAX: Duration = Duration::from_secs(8);
 /// How often an idle leader checks that it owns the location, and that the backup before its increments exists.
 pub const INCREMENT_OWNER_CHECK_INTERVAL: Duration = Duration::from_secs(15);
-/// How often the leader lists the increments since the last backup. If one is missing, it makes a backup.
+/// The time within which backups read all files that they reuse.
+pub const BACKUP_CHECK_CYCLE: Duration = Duration::from_hours(7 * 24);
+/// Each of them reads up to this much in any case, so a small store is checked whole.
+pub const BACKUP_CHECK_BYTES_MIN: u64 = 64 * 1024 * 1024;
+/// A smaller object counts as this large there, which limits the number of requests.
+pub const BACKUP_CHECK_REQUEST_BYTES: u64 = 256 * 1024;
+/// How often the leader lists the increments since the last backup, and reads a share of the objects of the newest point.
+/// If one is missing or damaged, it makes a backup.
 pub const INCREMENT_CHAIN_CHECK_INTERVAL: Duration = Duration::from_hours(1);
 /// The pause before the leader makes another backup, if it could not continue its last one.
 pub const INCREMENT_BACKUP_PAUSE: Duration = Duration::from_mins(5);

@@ -22,7 +22,7 @@ use tonic::Status;
 
 use super::lag::Lag;
 use super::location::register_location;
-use super::{BackupsService, revocations};
+use super::{BackupsService, chain_check, revocations};
 
 /// A checkpoint with its files, which stay on the volume while it exists.
 type Queued = (Arc<Checkpoint>, Arc<Sealed>);
@@ -62,6 +62,7 @@ pub(super) async fn run(service: BackupsService, url: String) {
             biased;
             () = lag.measure_while_leading(&backup.member) => {}
             never = backup.upload_with_retries() => match never {},
+            never = chain_check::run(&service, &backup.member, &url) => match never {},
         }
     }
 }

@@ -3,6 +3,7 @@
 //! A seal writes the overlay, the part of the state in memory, to immutable files.
 
 mod attempt;
+mod chain_check;
 mod continuous;
 mod lag;
 pub(crate) mod location;
