@@ -30,9 +30,11 @@ pub fn addresses(store: &Store, leader: usize) -> String {
 pub async fn run(command: &mut Command) -> String {
     let ended = tokio::time::timeout(TIMEOUT, command.kill_on_drop(true).output()).await;
     let output = ended.expect("the program ends").unwrap();
+    let printed = String::from_utf8(output.stdout).unwrap();
     let said = String::from_utf8_lossy(&output.stderr);
-    assert!(output.status.success(), "{:?} has failed:\n{said}", command.as_std());
-    String::from_utf8(output.stdout).unwrap()
+    let status = output.status;
+    assert!(status.success(), "{:?} has failed with {status}:\n{printed}{said}", command.as_std());
+    printed
 }
 
 /// Runs a scenario that must succeed. It prints `kill the leader`, and continues after a line on its standard input.
