@@ -19,9 +19,11 @@ use super::level::FeatureLevel;
 use super::notice::NOTICES_STREAM;
 use super::overlay::Overlay;
 use super::page::{Direction, RecordedEvent};
+use super::page_work::PageWork;
 use super::query::AppendCondition;
 use super::refusal::Refusal;
 use crate::event::StoredRecord;
+use crate::limits::READ_EVENTS_PER_WORK;
 
 /// The result of scanning one layer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -59,7 +61,7 @@ pub(super) fn refusal(
     };
     for layer in engine.ascending().filter(|layer| layer.positions().end > from) {
         let mut work_left = usize::MAX;
-        match scan_layer(layer, condition, from, &mut work_left, &counted)? {
+        match scan_layer(layer, condition, from, &mut work_left, None, &counted)? {
             Scan::Match(position) => return Ok(Some(Refusal::AppendConditionFailed { position })),
             Scan::Removed(position) => return Ok(Some(Refusal::RemovedEventMatches { position })),
             Scan::NoMatch | Scan::Paused(_) => {}
@@ -87,12 +89,13 @@ pub(super) fn truncated_versions(overlay: &Overlay, stream_id: &str, head: &Head
 }
 
 /// Scans one layer for the first match. The scan subtracts the examined index entries and records from `work_left`.
-/// It pauses when nothing is left, but always makes progress.
+/// It pauses when nothing is left, or when the records have spent the work of the `page`, but always makes progress.
 pub(super) fn scan_layer(
     layer: &dyn Layer,
     condition: &AppendCondition,
     from: u64,
     work_left: &mut usize,
+    mut page: Option<&mut PageWork>,
     counted: &CountedVersions<'_>,
 ) -> Result<Scan, ReadError> {
     let Some(first) = layer.record_from(from)? else { return Ok(Scan::NoMatch) };
@@ -111,6 +114,13 @@ pub(super) fn scan_layer(
         passed = passed.max(stored.end_position());
         if let Some(found) = find_in_record(&stored, condition, from, counted)? {
             break found;
+        }
+        if let Some(work) = &mut page {
+            work.add_bytes(stored.record.bytes().len());
+            work.add_records(stored.record.events_len() as usize / READ_EVENTS_PER_WORK);
+            if work.is_spent() {
+                break Scan::Paused(passed);
+            }
         }
     };
     *work_left = work_max.saturating_sub(records + candidates.seeks());

@@ -166,7 +166,8 @@ fn read_for_condition(condition: &AppendCondition, layers: &Layers) -> Result<()
     };
     let mut work_left = CONDITION_STEP_WORK_MAX;
     for layer in layers.sealed_newest_first().rev().filter(|layer| layer.positions().end > from) {
-        if condition::scan_layer(layer, condition, from, &mut work_left, &counted)? != Scan::NoMatch
+        if condition::scan_layer(layer, condition, from, &mut work_left, None, &counted)?
+            != Scan::NoMatch
         {
             break;
         }

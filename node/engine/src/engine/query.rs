@@ -7,6 +7,7 @@ use super::command::CorruptCommand;
 use super::layer::Posting;
 use super::level::FIRST_QUERY_LIMITS as LIMITS;
 use super::page::RecordedEvent;
+use super::page_work::PageWork;
 use super::select::{HasKey, Select, SelectError, all_of, any_of};
 use crate::event::EventView;
 use crate::event::codec::{Malformed, Reader, prefixed_len, put_prefixed, put_varint, varint_len};
@@ -57,7 +58,7 @@ impl Select for Query {
         any_of(self.items.iter().map(|item| item.matches_by_keys(has_key)))
     }
 
-    fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {
+    fn evaluate(&self, event: &RecordedEvent, _work: &mut PageWork) -> Result<bool, SelectError> {
         Ok(self.matches(&event.event()))
     }
 }

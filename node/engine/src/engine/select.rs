@@ -6,6 +6,7 @@ use memchr::memmem::Finder;
 
 use super::layer::Posting;
 use super::page::RecordedEvent;
+use super::page_work::PageWork;
 use super::query::QueryItem;
 
 /// Whether a removed event had a type, a tag or an id; `None`: unknown.
@@ -45,8 +46,13 @@ pub trait Select: Debug + Send + Sync {
     }
 
     /// Whether the event is selected. It is called for every candidate, because the indexes refer to records, not
-    /// events, and may return too many.
-    fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError>;
+    /// events, and may return too many. Adds the steps of parsing and of expressions to `work`, also if it fails.
+    fn evaluate(&self, event: &RecordedEvent, work: &mut PageWork) -> Result<bool, SelectError>;
+
+    /// Like [`Self::evaluate`], for a single event outside of a scan.
+    fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {
+        self.evaluate(event, &mut PageWork::default())
+    }
 }
 
 /// Why a filter cannot decide on an event.

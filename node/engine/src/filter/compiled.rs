@@ -10,7 +10,7 @@ use super::error::{FilterError, Limit};
 use super::expression::{EventValues, OverBudget};
 use super::failures::Failures;
 use super::term::{Condition, Term};
-use crate::engine::{HasKey, QueryItem, RecordedEvent, Select, SelectError, all_of};
+use crate::engine::{HasKey, PageWork, QueryItem, RecordedEvent, Select, SelectError, all_of};
 use crate::limits;
 
 const TERMS: Limit = Limit { name: "filter_terms_max", maximum: limits::FILTER_TERMS_MAX };
@@ -146,24 +146,19 @@ impl Select for Filter {
         all_of(self.terms.iter().map(|term| term.holds_by_keys(stream_id, has_key)))
     }
 
-    fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {
+    fn evaluate(&self, event: &RecordedEvent, work: &mut PageWork) -> Result<bool, SelectError> {
         if self.terms.is_empty() {
             return Ok(true);
         }
         let view = event.event();
         let values = EventValues::with_data_fields(event, &view, self.data_fields.as_deref());
-        let mut holds = true;
-        for term in &self.terms {
-            holds = term.holds(event.stream_id(), &view, &values).map_err(
-                |OverBudget { steps_max }| SelectError::TooCostly {
-                    position: event.position,
-                    steps_max,
-                },
-            )?;
-            if !holds {
-                break;
-            }
-        }
+        let mut results = self.terms.iter().map(|it| it.holds(event.stream_id(), &view, &values));
+        let holds = results.find(|holds| !matches!(holds, Ok(true))).unwrap_or(Ok(true));
+        work.add_steps(values.steps());
+        let holds = holds.map_err(|OverBudget { steps_max }| SelectError::TooCostly {
+            position: event.position,
+            steps_max,
+        })?;
         if let Some(failure) = values.failure.get() {
             self.failures.count(event, *failure);
         }

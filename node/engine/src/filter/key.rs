@@ -1,6 +1,6 @@
 //! The key of an event. Events of a subscription with the same key are delivered in order.
 
-use crate::engine::RecordedEvent;
+use crate::engine::{PageWork, RecordedEvent};
 use crate::filter::{EventValues, Expression, FilterError};
 use crate::limits;
 
@@ -28,9 +28,11 @@ impl KeyExpression {
     /// The key of an event: the string that the expression returns, or its int or bool as text. If it returns another
     /// type or an empty string, fails, or costs too much, the key is the stream id. So every event has a key that
     /// depends only on the event. Keys longer than [`limits::DELIVERY_KEY_BYTES_MAX`] are truncated.
-    pub fn key(&self, event: &RecordedEvent) -> String {
+    pub fn key(&self, event: &RecordedEvent, work: &mut PageWork) -> String {
         let view = event.event();
-        let text = self.0.text(&EventValues::new(event, &view));
+        let values = EventValues::new(event, &view);
+        let text = self.0.text(&values);
+        work.add_steps(values.steps());
         let text = text.unwrap_or_default().filter(|text| !text.is_empty());
         let mut key = text.unwrap_or_else(|| event.stream_id().to_owned());
         if key.len() > limits::DELIVERY_KEY_BYTES_MAX {
@@ -72,7 +74,7 @@ mod tests {
             ("event.data.long", &long[..512]),
         ] {
             assert_eq!(
-                KeyExpression::compile(expression).unwrap().key(&event),
+                KeyExpression::compile(expression).unwrap().key(&event, &mut PageWork::default()),
                 key,
                 "{expression}"
             );
@@ -85,7 +87,9 @@ mod tests {
         let expression = format!("string({loops}.size())");
         let numbers: Vec<String> = (0..200).map(|number| number.to_string()).collect();
         let event = Given::data(&format!("{{\"l\": [{}]}}", numbers.join(",")));
-        assert_eq!(KeyExpression::compile(&expression).unwrap().key(&event), "orders-1");
+        let mut work = PageWork::default();
+        assert_eq!(KeyExpression::compile(&expression).unwrap().key(&event, &mut work), "orders-1");
+        assert!(work.steps() > limits::EXPRESSION_STEPS_MAX);
     }
 
     #[test]

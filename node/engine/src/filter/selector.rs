@@ -19,8 +19,8 @@ pub use error::SelectorError;
 pub use kind::SelectorKind;
 
 use crate::engine::{
-    HasKey, NOTICES_STREAM, QueryItem, RecordedEvent, SUBSCRIPTIONS_STREAM, Select, SelectError,
-    all_of, tombstoned_stream,
+    HasKey, NOTICES_STREAM, PageWork, QueryItem, RecordedEvent, SUBSCRIPTIONS_STREAM, Select,
+    SelectError, all_of, tombstoned_stream,
 };
 use crate::event::{described_stream, is_system_stream};
 use crate::filter::{Filter, FilterError, Limit, Term, check_constants, check_name};
@@ -231,7 +231,7 @@ impl Select for Selector {
         all_of([is_included, self.filter.selects_by_keys(stream_id, has_key)])
     }
 
-    fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {
+    fn evaluate(&self, event: &RecordedEvent, work: &mut PageWork) -> Result<bool, SelectError> {
         let is_stream_included = match &self.stream {
             Some(stream) => event.stream_id() == stream,
             None if !event.is_system() => true,
@@ -240,7 +240,7 @@ impl Select for Selector {
                     || tombstoned_stream(&event.event()).is_some_and(|it| !is_system_stream(&it))
             }),
         };
-        Ok(is_stream_included && self.filter.selects(event)?)
+        Ok(is_stream_included && self.filter.evaluate(event, work)?)
     }
 }
 

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 use reckon_engine::engine::{
-    AllRead, Command, Direction, Engine, Expectation, LogPosition, Page, QueryItem, RecordedEvent,
-    Select, SelectError, StateReader, StreamAppend, encode_group,
+    AllRead, Command, Direction, Engine, Expectation, LogPosition, Page, PageWork, QueryItem,
+    RecordedEvent, Select, SelectError, StateReader, StreamAppend, encode_group,
 };
 use reckon_engine::event::{EventDraft, encode_record};
 use reckon_engine::limits::{QUERY_ITEM_TAGS_MAX, READ_BATCH_RECORDS_MAX};
@@ -20,7 +20,7 @@ impl Select for Matching {
         Some(&self.0)
     }
 
-    fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {
+    fn evaluate(&self, event: &RecordedEvent, _work: &mut PageWork) -> Result<bool, SelectError> {
         Ok(self.0.iter().any(|item| item.matches(&event.event())))
     }
 }

@@ -14,10 +14,11 @@ use crate::engine::candidates::Wanted;
 use crate::engine::error::ReadError;
 use crate::engine::layer::Layer as _;
 use crate::engine::page::{Direction, Page, PageBuilder, RecordedEvent};
+use crate::engine::page_work::PageWork;
 use crate::engine::select::{HasKey, Select};
 use crate::limits::{
-    READ_BATCH_RECORDS_MAX, READ_EVENTS_PER_WORK, READ_PAGE_BYTES_MAX, READ_PAGE_EVENTS_MAX,
-    READ_PAGE_WORK_MAX,
+    DECRYPTION_STEPS, HIDDEN_SEARCH_PAGES_MAX, READ_BATCH_RECORDS_MAX, READ_EVENTS_PER_WORK,
+    READ_PAGE_BYTES_MAX, READ_PAGE_EVENTS_MAX,
 };
 
 /// A read of the whole store. All bounds are inclusive.
@@ -98,10 +99,31 @@ pub struct Found {
 }
 
 impl StateReader {
-    /// A page of the whole store in global order. May be empty although more events follow, because a call examines a
-    /// bounded number of records.
+    /// A page of the whole store in global order. May be empty although more events follow, because it also ends when its
+    /// [`PageWork`] is spent.
     pub fn read_all(&self, read: &AllRead<'_>) -> Result<Page, ReadError> {
-        self.read_wanted(read, read.wanted())
+        self.read_wanted(read, read.wanted(), &mut PageWork::default())
+    }
+
+    /// The time of the last remaining event at or before a position, also of a system stream, in microseconds since
+    /// 1970 UTC. `None`: there is none, or it is behind many pages of removed events.
+    pub fn last_time_up_to(&self, position: u64) -> Result<Option<u64>, ReadError> {
+        let reader = self.without_decryption();
+        let mut read = AllRead {
+            from: position,
+            direction: Direction::Backward,
+            include_system: true,
+            events_max: 1,
+            ..AllRead::default()
+        };
+        for _ in 0..HIDDEN_SEARCH_PAGES_MAX {
+            let page = reader.read_all(&read)?;
+            match page.next {
+                Some(next) if page.events.is_empty() => read.from = next,
+                _ => return Ok(page.events.first().map(|event| event.epoch_us)),
+            }
+        }
+        Ok(None)
     }
 
     /// Like [`Self::read_all`]. Reads only the wanted records, among which must be those of all selected events.
@@ -109,10 +131,11 @@ impl StateReader {
         &self,
         read: &AllRead<'_>,
         wanted: Wanted<'_>,
+        work: &mut PageWork,
     ) -> Result<Page, ReadError> {
         let mut page = PageBuilder::new(read.events_max, read.bytes_max);
         let records_max = READ_BATCH_RECORDS_MAX.min(read.events_max);
-        let next = self.visit_selected(read, wanted, records_max, &mut |event| {
+        let next = self.visit_selected(read, wanted, records_max, work, &mut |event| {
             let event = if read.select.is_some() { event.detached() } else { event };
             if page.offer(event) { ControlFlow::Continue(()) } else { ControlFlow::Break(()) }
         })?;
@@ -131,6 +154,7 @@ impl StateReader {
             read,
             read.wanted(),
             READ_BATCH_RECORDS_MAX,
+            &mut PageWork::default(),
             &mut |_event| {
                 events += 1;
                 ControlFlow::Continue(())
@@ -146,6 +170,7 @@ impl StateReader {
             read,
             read.wanted(),
             READ_BATCH_RECORDS_MAX,
+            &mut PageWork::default(),
             &mut |event| {
                 position = Some(event.position);
                 ControlFlow::Break(())
@@ -171,13 +196,14 @@ impl StateReader {
         everything.then(|| engine.events() + system_events)
     }
 
-    /// Visits the selected events in order until there are no more, the work limit is reached, or `visit` breaks.
+    /// Visits the selected events in order until there are no more, the work is spent, or `visit` breaks.
     /// Returns the position at which to continue.
     fn visit_selected(
         &self,
         read: &AllRead<'_>,
         wanted: Wanted<'_>,
         records_max: usize,
+        work: &mut PageWork,
         visit: &mut dyn FnMut(RecordedEvent) -> ControlFlow<()>,
     ) -> Result<Option<u64>, ReadError> {
         let direction = read.direction;
@@ -191,22 +217,21 @@ impl StateReader {
         let rules_out = |event: &[u8]| read.select.is_some_and(|select| select.rules_out(event));
         let name = read.select.and_then(Select::common_name);
         let mut decrypter = Decrypter::new(self);
-        let mut work = 0;
         let mut events = Vec::new();
         loop {
             let batch = self.gather_watched(read, wanted, at, to, records_max)?;
             for readable in &batch.records {
                 let stored = &readable.stored;
                 readable.put_events(direction, name, &mut events);
-                if read.select.is_some() {
-                    work += stored.record.events_len() as usize / READ_EVENTS_PER_WORK;
-                }
                 for &(index, span) in &events {
                     let position = stored.first_position + u64::from(index);
                     let outside = direction.before(position, at) || direction.before(to, position);
                     let plain = stored.record.key_id(span).is_none();
                     if outside || (plain && rules_out(stored.record.event_bytes(span))) {
                         continue;
+                    }
+                    if work.is_spent() {
+                        return Ok(Some(position));
                     }
                     let mut event = RecordedEvent::new(stored, index, span);
                     if !plain {
@@ -216,21 +241,30 @@ impl StateReader {
                         {
                             break;
                         }
+                        if self.decrypts {
+                            work.add_steps(DECRYPTION_STEPS);
+                            work.add_bytes(event.bytes());
+                        }
                         event = decrypter.decrypt(event)?;
                         if rules_out(event.encoded()) {
                             continue;
                         }
                     }
-                    let selected = read.select.map_or(Ok(true), |select| select.selects(&event))?;
+                    let selected = read.select.map_or(Ok(true), |it| it.evaluate(&event, work))?;
                     if selected && visit(event).is_break() {
+                        work.add_records(batch.work);
                         return Ok(Some(position));
                     }
                 }
+                if read.select.is_some() {
+                    work.add_records(stored.record.events_len() as usize / READ_EVENTS_PER_WORK);
+                }
             }
-            work += batch.work;
+            // After its events, so that a large record leaves them the work of a page.
+            work.add_records(batch.work);
             match batch.next {
                 None => return Ok(None),
-                Some(next) if work >= READ_PAGE_WORK_MAX => return Ok(Some(next)),
+                Some(next) if work.is_spent() => return Ok(Some(next)),
                 Some(next) => at = next,
             }
         }

@@ -9,6 +9,7 @@ use crate::engine::candidates::Wanted;
 use crate::engine::error::ReadError;
 use crate::engine::layer::Posting;
 use crate::engine::page::{Page, RecordedEvent};
+use crate::engine::page_work::PageWork;
 use crate::engine::query::QueryItem;
 use crate::engine::select::{HasKey, Select, SelectError, any_of};
 
@@ -56,7 +57,7 @@ impl Select for Referrers {
         any_of(self.forms.iter().map(|form| has_key(self.posting(form))))
     }
 
-    fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {
+    fn evaluate(&self, event: &RecordedEvent, _work: &mut PageWork) -> Result<bool, SelectError> {
         let event = event.event();
         let id = match self.field {
             Field::Causation => event.causation_id,
@@ -70,9 +71,19 @@ impl StateReader {
     /// A page of the events that name an id, within the bounds of `read`, whose filter is ignored. Like
     /// [`Self::read_all`], a call does bounded work, so a page may be empty although more events follow.
     pub fn referrers(&self, referrers: &Referrers, read: &AllRead<'_>) -> Result<Page, ReadError> {
+        self.referrers_within(referrers, read, &mut PageWork::default())
+    }
+
+    /// Like [`Self::referrers`], for one of several reads that share the work of a page. It must not be spent yet.
+    pub fn referrers_within(
+        &self,
+        referrers: &Referrers,
+        read: &AllRead<'_>,
+        work: &mut PageWork,
+    ) -> Result<Page, ReadError> {
         let postings: Vec<_> = referrers.forms.iter().map(|form| referrers.posting(form)).collect();
         let read = AllRead { select: Some(referrers), ..*read };
-        let page = self.read_wanted(&read, Wanted::Postings(&postings))?;
+        let page = self.read_wanted(&read, Wanted::Postings(&postings), work)?;
         self.find_traces(&read, Wanted::Postings(&postings), None, false)?;
         Ok(page)
     }

@@ -12,6 +12,7 @@ use crate::engine::command::Command;
 use crate::engine::condition::{self, Scan};
 use crate::engine::error::ReadError;
 use crate::engine::head::Head;
+use crate::engine::page_work::PageWork;
 use crate::engine::query::AppendCondition;
 use crate::limits::{CONDITION_STEP_WORK_MAX, CONDITION_TAIL_MAX, READ_BATCH_WORK_MAX};
 
@@ -81,6 +82,7 @@ impl StateReader {
         mut from: u64,
         step_left: &mut usize,
     ) -> Result<ConditionScan, ReadError> {
+        let mut work = PageWork::default();
         let view = {
             let engine = self.engine.read();
             (from < engine.active.start()).then(|| engine.view())
@@ -96,7 +98,8 @@ impl StateReader {
                 if end <= from {
                     continue;
                 }
-                match condition::scan_layer(layer, condition, from, step_left, &counted)? {
+                let page = Some(&mut work);
+                match condition::scan_layer(layer, condition, from, step_left, page, &counted)? {
                     Scan::Match(position) => return Ok(ConditionScan::Match(position)),
                     Scan::Removed(position) => return Ok(ConditionScan::Removed(position)),
                     Scan::Paused(position) => return Ok(ConditionScan::Paused(position)),
@@ -104,7 +107,7 @@ impl StateReader {
                 }
             }
         }
-        while *step_left > 0 {
+        while *step_left > 0 && !work.is_spent() {
             let engine = self.engine.read();
             if from < engine.active.start() {
                 // The overlay was frozen meanwhile.
@@ -118,8 +121,14 @@ impl StateReader {
                 Ok(condition::truncated_versions(&engine.active, stream_id, &head))
             };
             let mut batch_left = batch;
-            let scan =
-                condition::scan_layer(&engine.active, condition, from, &mut batch_left, &counted)?;
+            let scan = condition::scan_layer(
+                &engine.active,
+                condition,
+                from,
+                &mut batch_left,
+                Some(&mut work),
+                &counted,
+            )?;
             *step_left -= (batch - batch_left).max(1);
             match scan {
                 Scan::Match(position) => return Ok(ConditionScan::Match(position)),

@@ -15,7 +15,8 @@ use crate::engine::page::Direction;
 use crate::engine::snapshots::is_description;
 use crate::event::{EventSpan, StoredRecord};
 use crate::limits::{
-    READ_BATCH_BYTES_MAX, READ_BATCH_WORK_MAX, SNAPSHOT_BYTES_PER_WORK, WALK_BATCH_BYTES_MAX,
+    READ_BATCH_BYTES_MAX, READ_BATCH_WORK_MAX, SEARCH_BYTES_PER_WORK, SNAPSHOT_BYTES_PER_WORK,
+    WALK_BATCH_BYTES_MAX,
 };
 
 /// The range of positions and the kind of records that a read needs.
@@ -59,7 +60,7 @@ pub(super) struct Batch {
     pub hidden: Vec<Hidden>,
     /// The version or position at which to continue; `None` if no record follows.
     pub next: Option<u64>,
-    /// Number of examined records and index entries.
+    /// Number of examined records and index entries. A large record counts as several.
     pub work: usize,
     pub bytes: usize,
 }
@@ -300,6 +301,7 @@ fn add_readable(
         batch.work += stored.record.bytes().len() / SNAPSHOT_BYTES_PER_WORK;
         return Ok(());
     }
+    batch.work += stored.record.bytes().len() / SEARCH_BYTES_PER_WORK;
     let lacks_prefix =
         !walk.prefix.is_empty() && !stored.record.stream_id().starts_with(walk.prefix);
     if lacks_prefix || (stored.record.is_system() && !walk.include_system) {

@@ -10,6 +10,7 @@ use crate::engine::head::StreamStatus;
 use crate::engine::layer::{Layer, Posting, record_at};
 use crate::engine::notice::{NOTICE_TYPES, NOTICES_STREAM, Notice, StreamNotice};
 use crate::engine::page::{RecordedEvent, StreamSummary};
+use crate::engine::page_work::PageWork;
 use crate::engine::scavenging::{SCAVENGE_NOTICE_TYPE, ScavengeNotice};
 use crate::engine::snapshots::{SNAPSHOT_NOTICE_TYPES, SNAPSHOTS_STREAM, SnapshotNotice};
 use crate::engine::subscriptions::{
@@ -59,16 +60,17 @@ impl StateReader {
         let notices_max = notices_max.clamp(1, NOTICES_PAGE_MAX);
         let engine = self.engine.read();
         let mut page = NoticePage { next: from, ..NoticePage::default() };
+        let mut work = PageWork::default();
         if engine.active.start() <= from {
             let visibility = Visibility::in_active(self, &engine.active);
-            page.gather(&engine.active, &visibility, scope, notices_max)?;
+            page.gather(&engine.active, &visibility, scope, notices_max, &mut work)?;
             return Ok(page);
         }
         let view = engine.view();
         drop(engine);
         let visibility = Visibility::below_active(self, &view.removals);
         for layer in view.layers.ascending().filter(|layer| layer.positions().end > from) {
-            page.gather(layer, &visibility, scope, notices_max)?;
+            page.gather(layer, &visibility, scope, notices_max, &mut work)?;
             if page.more {
                 return Ok(page);
             }
@@ -80,13 +82,14 @@ impl StateReader {
 }
 
 impl NoticePage {
-    /// Adds the notices of one layer, until `notices_max` were examined.
+    /// Adds the notices of one layer, until `notices_max` were examined or the work is spent.
     fn gather(
         &mut self,
         layer: &dyn Layer,
         visibility: &Visibility<'_>,
         scope: NoticeScope,
         notices_max: usize,
+        work: &mut PageWork,
     ) -> Result<(), ReadError> {
         let created = (Posting::Created, layer.posting_from(Posting::Created, self.next)?);
         let mut sources = vec![created];
@@ -108,7 +111,7 @@ impl NoticePage {
                 return Ok(());
             };
             // Two notices can have the same position: the first notice ever also creates the stream `$streams`.
-            if looked_at >= notices_max && at_last != Some(position) {
+            if (looked_at >= notices_max || work.is_spent()) && at_last != Some(position) {
                 self.next = position;
                 self.more = true;
                 return Ok(());
@@ -118,6 +121,7 @@ impl NoticePage {
             let created = *posting == Posting::Created;
             *at = layer.posting_from(*posting, position + 1)?;
             let Some(stored) = record_at(layer, position)? else { continue };
+            work.add_bytes(stored.record.bytes().len());
             let readable = created || visibility.first_readable(&stored)?.is_some();
             let read_notice = |notice: fn(&RecordedEvent) -> Option<Notice>| {
                 RecordedEvent::of(&stored).find_map(|event| notice(&event)).filter(|_| readable)

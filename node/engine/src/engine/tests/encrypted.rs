@@ -86,7 +86,7 @@ impl Select for Secrets {
         !has_secret(event)
     }
 
-    fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {
+    fn evaluate(&self, event: &RecordedEvent, _work: &mut PageWork) -> Result<bool, SelectError> {
         Ok(has_secret(event.event().data))
     }
 }

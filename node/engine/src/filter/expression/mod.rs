@@ -227,6 +227,7 @@ impl Expression {
         let mut context = Context::with_env(Arc::clone(&ENVIRONMENT));
         context.set_variable_resolver(&bindings);
         let value = Value::resolve(node, &context);
+        values.add_steps(steps_max - bindings.meter.unused());
         if bindings.meter.exhausted() { Err(OverBudget { steps_max }) } else { Ok(value) }
     }
 }

@@ -23,9 +23,6 @@ pub const TRANSFORM_STEPS_MAX: u64 = 500_000;
 /// The estimated memory of a node of an expression.
 const NODE_BYTES: usize = 256;
 
-/// Bytes of an event that are parsed in the time of one step.
-const PARSED_BYTES_PER_STEP: usize = 8;
-
 /// One event for several rules and transforms. Its data and metadata are parsed once, on first use.
 #[derive(Debug)]
 pub struct Input<'a> {
@@ -36,7 +33,7 @@ pub struct Input<'a> {
 impl<'a> Input<'a> {
     /// `view` must be that of the event.
     pub fn new(event: &'a RecordedEvent, view: &'a EventView<'a>) -> Self {
-        let steps = Cell::new((event.bytes() / PARSED_BYTES_PER_STEP) as u64);
+        let steps = Cell::new((event.bytes() / limits::PARSED_BYTES_PER_STEP) as u64);
         Self { values: EventValues::keeping_numbers(event, view), steps }
     }
 

@@ -3,6 +3,7 @@
 use std::borrow::Cow;
 use std::fmt;
 use std::sync::OnceLock;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use cel::common::types::{CelInt, CelList, CelNull, CelString};
 use cel::common::value::{CowVal, Val};
@@ -58,6 +59,8 @@ pub struct EventValues<'a> {
     data: OnceLock<Box<dyn Val + 'a>>,
     metadata: OnceLock<Box<dyn Val + 'a>>,
     tags: OnceLock<Box<dyn Val + 'a>>,
+    /// Atomic, because the library of CEL requires `Sync`.
+    steps: AtomicU64,
     /// Why the first condition could not be evaluated.
     pub(in crate::filter) failure: OnceLock<Failure>,
 }
@@ -72,6 +75,7 @@ impl<'a> EventValues<'a> {
             data: OnceLock::new(),
             metadata: OnceLock::new(),
             tags: OnceLock::new(),
+            steps: AtomicU64::new(0),
             failure: OnceLock::new(),
         }
     }
@@ -100,12 +104,19 @@ impl<'a> EventValues<'a> {
             + limits::EXPRESSION_STEPS_PER_EVENT_BYTE * self.event.bytes() as u64
     }
 
+    /// The steps of parsing, and of the evaluations of conditions and keys so far.
+    pub fn steps(&self) -> u64 {
+        self.steps.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn add_steps(&self, steps: u64) {
+        self.steps.fetch_add(steps, Ordering::Relaxed);
+    }
+
     /// The decoded data; null if it is not JSON.
     pub fn data(&self) -> &dyn Val {
         let view = self.view;
-        self.data
-            .get_or_init(|| decode_content(view.data, view.data_content_type, self.kept))
-            .as_ref()
+        self.data.get_or_init(|| self.decode(view.data, view.data_content_type, self.kept)).as_ref()
     }
 
     /// The decoded metadata; null if it is not JSON.
@@ -113,7 +124,7 @@ impl<'a> EventValues<'a> {
         let view = self.view;
         let kept = if let Kept::Fields(_) = self.kept { Kept::Values } else { self.kept };
         self.metadata
-            .get_or_init(|| decode_content(view.metadata, view.metadata_content_type, kept))
+            .get_or_init(|| self.decode(view.metadata, view.metadata_content_type, kept))
             .as_ref()
     }
 
@@ -148,17 +159,20 @@ impl<'a> EventValues<'a> {
             _ => return None,
         })
     }
+
+    fn decode(&self, bytes: &'a [u8], content_type: &str, kept: Kept<'_>) -> Box<dyn Val + 'a> {
+        if !is_json(content_type) {
+            return Box::new(CelNull);
+        }
+        self.add_steps((bytes.len() / limits::PARSED_BYTES_PER_STEP) as u64);
+        json::parse(bytes, kept).unwrap_or_else(|| Box::new(CelNull))
+    }
 }
 
 impl fmt::Debug for EventValues<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("EventValues").field("event", self.event).finish_non_exhaustive()
     }
-}
-
-fn decode_content<'a>(bytes: &'a [u8], content_type: &str, kept: Kept<'_>) -> Box<dyn Val + 'a> {
-    let parsed = is_json(content_type).then(|| json::parse(bytes, kept)).flatten();
-    parsed.unwrap_or_else(|| Box::new(CelNull))
 }
 
 fn tags<'a>(view: &EventView<'a>) -> Box<dyn Val + 'a> {

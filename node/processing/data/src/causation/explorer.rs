@@ -3,7 +3,7 @@
 use std::collections::{HashSet, VecDeque};
 
 use reckon_base::limits;
-use reckon_engine::engine::{AllRead, ReadError, RecordedEvent, Referrers, StateReader};
+use reckon_engine::engine::{AllRead, PageWork, ReadError, RecordedEvent, Referrers, StateReader};
 use uuid::Uuid;
 
 use super::graph::{Graph, Node};
@@ -65,18 +65,22 @@ impl Explorer {
 
     /// Continues the search with bounded work. Returns whether all events are found.
     pub fn step(&mut self, reader: &StateReader) -> Result<bool, ReadError> {
+        let mut work = PageWork::default();
         for _ in 0..limits::CAUSATION_STEP_SEARCHES {
+            if work.is_spent() {
+                break;
+            }
             let Some(search) = self.searches.pop_front() else { return Ok(true) };
             match search {
                 Search::Start(id) => {
-                    if let Some(event) = self.event(reader, &id)? {
+                    if let Some(event) = self.event(reader, &id, &mut work)? {
                         self.add(&event);
                         self.search_cause(&event);
                     }
                     self.search_effects(&id);
                 }
                 Search::Cause(id) => {
-                    let cause = self.event(reader, &id)?;
+                    let cause = self.event(reader, &id, &mut work)?;
                     if let Some(cause) = cause.filter(|cause| self.is_within_bounds(cause))
                         && self.add(&cause)
                     {
@@ -84,7 +88,7 @@ impl Explorer {
                     }
                 }
                 Search::Referrers { referrers, from, effects } => {
-                    self.search_page(reader, referrers, from, effects)?;
+                    self.search_page(reader, referrers, from, effects, &mut work)?;
                 }
             }
         }
@@ -96,8 +100,14 @@ impl Explorer {
         Graph::new(self.nodes, self.truncated)
     }
 
-    fn event(&self, reader: &StateReader, id: &str) -> Result<Option<RecordedEvent>, ReadError> {
+    fn event(
+        &self,
+        reader: &StateReader,
+        id: &str,
+        work: &mut PageWork,
+    ) -> Result<Option<RecordedEvent>, ReadError> {
         let found = reader.event(reckon_api::event_id(id))?;
+        work.add_bytes(found.as_ref().map_or(0, |event| event.record().bytes().len()));
         Ok(found.filter(|event| self.include_system || !event.is_system()))
     }
 
@@ -142,6 +152,7 @@ impl Explorer {
         referrers: Referrers,
         from: u64,
         effects: bool,
+        work: &mut PageWork,
     ) -> Result<(), ReadError> {
         let (first, last) = self.bounds;
         let read = AllRead {
@@ -153,7 +164,7 @@ impl Explorer {
             events_max: (self.nodes_max - self.nodes.len() + 1).min(limits::READ_PAGE_EVENTS_MAX),
             ..AllRead::default()
         };
-        let page = reader.referrers(&referrers, &read)?;
+        let page = reader.referrers_within(&referrers, &read, work)?;
         for event in &page.events {
             if self.add(event) && effects {
                 self.search_effects(&event.event().event_id.to_string());
@@ -195,6 +206,30 @@ mod tests {
         let engine = SharedEngine::default();
         engine.write().apply_group(&group, LogPosition::default()).unwrap();
         StateReader::new(engine)
+    }
+
+    #[test]
+    fn large_causes_end_a_step() {
+        const EVENTS: usize = limits::CAUSATION_STEP_SEARCHES - 4;
+        let engine = SharedEngine::default();
+        let data = vec![b'x'; 1_000_000];
+        let id = |number: usize| Uuid::from_u128(number as u128);
+        for number in 1..=EVENTS {
+            let cause = id(number - 1).to_string();
+            let mut draft = EventDraft::new(id(number), "happened", &data);
+            draft.causation_id = Some(&cause);
+            let record = encode_record("s", &[draft]).unwrap();
+            let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
+            let append = Command::Append { appends, condition: None, checks: Vec::new() };
+            let applied = LogPosition { term: 1, index: number as u64 };
+            engine.write().apply_group(&encode_group(1, &[append.encode()]), applied).unwrap();
+        }
+        let reader = StateReader::new(engine);
+        let start = Start::Event(id(EVENTS).to_string());
+        let mut explorer = Explorer::new(start, (0, u64::MAX), false, 100);
+        assert!(!explorer.step(&reader).unwrap());
+        assert!(explorer.step(&reader).unwrap());
+        assert_eq!(explorer.finish().nodes().len(), EVENTS);
     }
 
     #[test]

@@ -15,7 +15,7 @@ use reckon_base::limits;
 use reckon_base::metrics::UpcastMetrics;
 use reckon_engine::engine::links::{DATA_CHANGED_FIELD, LINK_STREAM_PREFIX};
 use reckon_engine::engine::schemas::{SchemaVersion, Schemas};
-use reckon_engine::engine::{Page, RecordedEvent};
+use reckon_engine::engine::{Page, PageWork, RecordedEvent};
 use reckon_engine::event::{
     DEFAULT_CONTENT_TYPE, EventDraft, hinted_version, is_json, with_metadata_version,
 };
@@ -52,7 +52,7 @@ pub struct Converted {
 struct Work {
     transforms: usize,
     /// The steps of all expressions.
-    cost: u64,
+    cost: PageWork,
 }
 
 impl Upcaster {
@@ -125,7 +125,7 @@ impl Upcaster {
             page.push(converted);
             if bytes >= limits::UPCAST_PAGE_BYTES
                 || work.transforms >= limits::UPCAST_PAGE_TRANSFORMS
-                || work.cost >= limits::UPCAST_PAGE_STEPS
+                || work.cost.is_spent()
             {
                 break;
             }
@@ -278,14 +278,15 @@ fn is_changed_by_link(event: &RecordedEvent) -> bool {
 fn apply_steps<'t>(
     stored: &RecordedEvent,
     current: u32,
-    cost: &mut u64,
+    cost: &mut PageWork,
     mut step: impl FnMut(u32) -> Option<(u32, &'t Transform)>,
 ) -> Result<Option<RecordedEvent>, UpcastError> {
     if stored.is_erased() {
         return Ok(None);
     }
     let mut converted: Option<RecordedEvent> = None;
-    let (cost_before, steps_max) = (*cost, limits::UPCAST_EVENT_STEPS_MAX);
+    let cost_before = cost.steps();
+    let steps_max = limits::UPCAST_EVENT_STEPS_MAX;
     let view = stored.event();
     let mut from_version = view.schema_version;
     // Without a valid version in its metadata, the event has got the default.
@@ -297,7 +298,7 @@ fn apply_steps<'t>(
     }
     while from_version < current {
         let Some((to_version, transform)) = step(from_version) else { break };
-        if *cost - cost_before >= steps_max {
+        if cost.steps() - cost_before >= steps_max {
             return Err(UpcastError::Step {
                 from_version,
                 error: TransformError::TooCostly { steps_max },
@@ -314,7 +315,7 @@ fn apply_step(
     event: &RecordedEvent,
     step: &Transform,
     to_version: u32,
-    cost: &mut u64,
+    cost: &mut PageWork,
 ) -> Result<RecordedEvent, TransformError> {
     if event.stream_id().starts_with(LINK_STREAM_PREFIX)
         && let Some(field) = FIELDS_OF_COPY.iter().find(|field| step.reads(field))
@@ -325,7 +326,7 @@ fn apply_step(
     let view = event.event();
     let input = Input::new(event, &view);
     let parts = step.apply_input(&input);
-    *cost += input.steps();
+    cost.add_steps(input.steps());
     let parts = parts?;
     let mut draft = EventDraft::from(&view);
     draft.schema_version = to_version;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures::future::join_all;
 use reckon_api::v1;
 use reckon_base::limits;
-use reckon_engine::engine::{AllRead, Direction, StateReader};
+use reckon_engine::engine::StateReader;
 use reckon_raft::Member;
 use tokio::time::{Instant, timeout};
 
@@ -107,11 +107,8 @@ impl CheckedTime {
 /// jumped may have made them before a restart. May read files.
 pub(super) fn last_trusted_write_us(reader: &StateReader, now_us: u64) -> u64 {
     let recent_us = now_us.saturating_sub(microseconds(limits::RETENTION_CLOCK_JUMP_WAIT));
-    let earlier = reader.last_position_at(recent_us).ok().flatten().and_then(|from| {
-        let (direction, all) = (Direction::Backward, AllRead::default());
-        let read = AllRead { from, direction, include_system: true, events_max: 1, ..all };
-        Some(reader.without_decryption().read_all(&read).ok()?.events.pop()?.epoch_us)
-    });
+    let position = reader.last_position_at(recent_us).ok().flatten();
+    let earlier = position.and_then(|position| reader.last_time_up_to(position).ok()?);
     let pause_us = microseconds(limits::RETENTION_DOWNTIME_MAX);
     let before_pause = earlier.filter(|earlier_us| earlier_us + pause_us < recent_us);
     before_pause.unwrap_or_else(|| reader.epoch_us()).max(reader.restored_us())

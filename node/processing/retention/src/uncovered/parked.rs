@@ -13,7 +13,7 @@ use reckon_delivery::replay::is_held;
 use reckon_engine::engine::keys::RuleTarget;
 use reckon_engine::engine::links::LINK_STREAM_PREFIX;
 use reckon_engine::engine::{
-    JournalEntry, ReadError, Select as _, StateReader, StreamRead, SubscriptionState,
+    JournalEntry, PageWork, ReadError, Select as _, StateReader, StreamRead, SubscriptionState,
     journal_stream,
 };
 use reckon_engine::filter::selector::Selector;
@@ -24,6 +24,7 @@ use super::{Search, includes};
 #[derive(Debug, Clone, Copy, Default)]
 struct Quoting {
     has_keys_from_data: bool,
+    /// A group of KurrentDB may have resolved links when it parked an event, whatever its setting is now.
     resolves_links: bool,
 }
 
@@ -52,9 +53,13 @@ impl Search<'_> {
             let examining = self.read(move |reader| {
                 let page = reader.read_stream(&StreamRead { from, ..StreamRead::of(&journal) })?;
                 let mut quoting = None;
+                let mut work = PageWork::default();
                 for entry in page.events.iter().filter_map(JournalEntry::of_event) {
+                    if work.is_spent() {
+                        return Ok((false, Some(entry.version)));
+                    }
                     let quoting = *quoting.get_or_insert_with(|| Quoting::of(&state));
-                    if may_quote_targets(reader, &entry, quoting, &targets)? {
+                    if may_quote_targets(reader, &entry, quoting, &targets, &mut work)? {
                         return Ok((true, None));
                     }
                 }
@@ -74,7 +79,7 @@ impl Quoting {
     fn of(state: &SubscriptionState) -> Self {
         Definition::of(state).map_or_default(|definition| Self {
             has_keys_from_data: definition.has_keys_from_data(),
-            resolves_links: definition.group.is_some_and(|group| group.resolve_links),
+            resolves_links: definition.group.is_some(),
         })
     }
 }
@@ -86,6 +91,7 @@ fn may_quote_targets(
     entry: &JournalEntry,
     quoting: Quoting,
     targets: &[RuleTarget],
+    work: &mut PageWork,
 ) -> Result<bool, ReadError> {
     let parked = &entry.parked;
     let with_origin = split_origin(&parked.reason);
@@ -110,7 +116,9 @@ fn may_quote_targets(
     if let Some((origin, _)) = with_origin {
         return Ok(includes(targets, &origin));
     }
-    Ok(match (reader.event_at(parked.position)?, link) {
+    let event = reader.event_at(parked.position)?;
+    work.add_bytes(event.as_ref().map_or(0, |event| event.record().bytes().len()));
+    Ok(match (event, link) {
         (Some(event), _) if link.is_some() || event.key_id().is_none() => {
             origin(&event).is_some_and(|it| includes(targets, &it))
         }
@@ -192,7 +200,8 @@ mod tests {
         let quoting = Quoting { has_keys_from_data: false, resolves_links };
         ["user-1", "user-2"].map(|name| {
             let targets = [RuleTarget::Stream(name.to_owned())];
-            may_quote_targets(&store(), &entry, quoting, &targets).unwrap()
+            may_quote_targets(&store(), &entry, quoting, &targets, &mut PageWork::default())
+                .unwrap()
         })
     }
 

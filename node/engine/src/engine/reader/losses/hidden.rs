@@ -8,11 +8,10 @@ use crate::engine::error::ReadError;
 use crate::engine::head::Head;
 use crate::engine::layer::{Posting, record_at};
 use crate::engine::page::Direction;
+use crate::engine::page_work::PageWork;
 use crate::engine::reader::{AllRead, StateReader};
 use crate::event::{EventView, StoredRecord};
-use crate::limits::{
-    HIDDEN_SEARCH_PAGES_MAX, READ_BATCH_RECORDS_MAX, READ_PAGE_WORK_MAX, SEARCH_BYTES_PER_WORK,
-};
+use crate::limits::{HIDDEN_SEARCH_PAGES_MAX, READ_BATCH_RECORDS_MAX, READ_PAGE_WORK_MAX};
 use crate::storage::traces::RemovalKind;
 
 /// A record whose events below `end_version` are hidden, and the head of its stream.
@@ -44,18 +43,19 @@ impl StateReader {
             || Ranges::of(0..u64::MAX),
             |survey| survey.hidden_positions(read, watch.since(RemovalKind::Deleted)),
         );
-        let (read, mut work) = (&AllRead { direction: Direction::Forward, ..*read }, 0);
+        let read = &AllRead { direction: Direction::Forward, ..*read };
+        let mut work = PageWork::default();
         for range in ranges.iter() {
             let to = (range.end - 1).min(last);
             let mut next = Some(range.start.max(first));
             while let Some(from) = next.filter(|from| *from <= to && !watch.has_loss()) {
-                if work >= READ_PAGE_WORK_MAX {
+                if work.is_spent() {
                     return Ok(next);
                 }
                 let batch =
                     self.gather_watched(read, read.wanted(), from, to, READ_BATCH_RECORDS_MAX)?;
-                (next, work) =
-                    (batch.next, work + batch.work + batch.bytes / SEARCH_BYTES_PER_WORK);
+                work.add_records(batch.work);
+                next = batch.next;
             }
         }
         Ok(None)

@@ -7,8 +7,8 @@ use prost::Message as _;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
-use reckon_engine::engine::RecordedEvent;
 use reckon_engine::engine::schemas::{SchemaCommand, Schemas};
+use reckon_engine::engine::{PageWork, RecordedEvent};
 use reckon_engine::event::{EventDraft, encode_record};
 use reckon_engine::filter::{Transform, TransformError};
 use uuid::Uuid;
@@ -37,7 +37,7 @@ fn upcast_event<'t>(
     current: u32,
     step: impl FnMut(u32) -> Option<(u32, &'t Transform)>,
 ) -> Result<Option<RecordedEvent>, UpcastError> {
-    apply_steps(stored, current, &mut 0, step)
+    apply_steps(stored, current, &mut PageWork::default(), step)
 }
 
 fn compile(text: &str) -> Transform {
