@@ -1,7 +1,9 @@
 //! What a scavenge removes from which streams, and the choice for one stream.
 
 use bytes::Bytes;
-use reckon_engine::engine::{ReadError, StateReader, StreamCut, StreamRead, StreamSummary};
+use reckon_engine::engine::{
+    PageWork, ReadError, StateReader, StreamCut, StreamRead, StreamSummary,
+};
 use reckon_engine::filter::StreamNameFilter;
 use uuid::Uuid;
 
@@ -143,6 +145,7 @@ impl Job {
         reader: &StateReader,
         needs: Option<&Needs>,
         stream: StreamSummary,
+        work: &mut PageWork,
     ) -> Result<Option<Choice>, ReadError> {
         let next = stream.last_version.map_or(0, |last| last + 1);
         let versions = Versions { first: stream.first_version, next };
@@ -173,7 +176,7 @@ impl Job {
             holds = released > versions.first;
             if released < cut.before
                 && let Some(needed) =
-                    needs.first_in(reader, &stream.stream_id, released..cut.before)?
+                    needs.first_in(reader, &stream.stream_id, released..cut.before, work)?
             {
                 cut.keep_from(versions, needed.version, Kept::Subscription(needed.subscription));
             }

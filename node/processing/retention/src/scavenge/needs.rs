@@ -10,12 +10,12 @@ use reckon_base::limits;
 use reckon_delivery::definition::DefinitionError;
 use reckon_delivery::source::{Source, Start};
 use reckon_engine::engine::links::link_stream;
-use reckon_engine::engine::{ReadError, StateReader, SubscriptionState};
+use reckon_engine::engine::{PageWork, ReadError, StateReader, SubscriptionState};
 use reckon_engine::filter::selector::Selector;
 use reckon_raft::Member;
 
 use super::holders::{Holder, Holders};
-use super::unread::{Unread, first_unread};
+use super::unread::Unread;
 
 /// Why the needs of subscriptions are unknown.
 #[derive(Debug, thiserror::Error)]
@@ -30,7 +30,7 @@ pub enum NeedsError {
 /// fewer, unless one is created, changed, reset or replayed.
 #[derive(Debug)]
 pub struct Needs {
-    holders: Arc<Holders>,
+    pub(super) holders: Arc<Holders>,
     known: Mutex<KnownNeeds>,
 }
 
@@ -109,11 +109,12 @@ impl Needs {
         reader: &StateReader,
         stream_id: &str,
         versions: Range<u64>,
+        work: &mut PageWork,
     ) -> Result<Option<Needed>, ReadError> {
         let mut first = First { end: versions.end, needed: None };
         for (number, holders) in self.holders.groups_of(stream_id) {
             self.of_group(reader, number, holders)?
-                .find(reader, stream_id, &versions, &mut first)?;
+                .find(reader, stream_id, &versions, work, &mut first)?;
         }
         Ok(first.needed)
     }
@@ -124,6 +125,7 @@ impl Needs {
         reader: &StateReader,
         stream_id: &str,
         versions: Range<u64>,
+        work: &mut PageWork,
     ) -> Result<BTreeMap<Arc<str>, NeededEvents>, ReadError> {
         let mut counts = BTreeMap::new();
         let mut add = |subscription: &Arc<str>, needed: Range<u64>| {
@@ -140,7 +142,7 @@ impl Needs {
                 add(subscription, version..version + 1);
             }
             for unread in &group.unread {
-                unread.visit_needed(reader, stream_id, &versions, &mut |needed| {
+                unread.visit_needed(reader, stream_id, &versions, work, &mut |needed| {
                     add(&unread.subscription, needed);
                     ControlFlow::Continue(())
                 })?;
@@ -213,6 +215,7 @@ impl GroupNeeds {
         reader: &StateReader,
         stream_id: &str,
         versions: &Range<u64>,
+        work: &mut PageWork,
         first: &mut First,
     ) -> Result<(), ReadError> {
         if let Some((version, subscription)) = self.single_events(stream_id, versions).next() {
@@ -235,6 +238,7 @@ impl GroupNeeds {
                 reader,
                 stream_id,
                 &(versions.start..first.end),
+                work,
                 &mut |needed| {
                     first.add(needed.start, &unread.subscription);
                     ControlFlow::Break(())
@@ -253,14 +257,8 @@ impl GroupNeeds {
         state: &SubscriptionState,
     ) -> Result<(), ReadError> {
         let start = state.progress.as_ref().map_or(start, |it| Start::Position(it.next_position));
-        let from = first_unread(&reader.with_claim(state.claim()), selector, start)?;
         let selector = Arc::clone(selector);
-        self.unread.push(Unread {
-            subscription: Arc::clone(name),
-            selector,
-            claim: state.claim(),
-            from,
-        });
+        self.unread.push(Unread::new(reader, Arc::clone(name), selector, state.claim(), start)?);
         let pending = state.progress.iter().flat_map(|progress| &progress.pending);
         let pending = pending.map(|pending| pending.position);
         for position in pending.chain(state.replaying.iter().copied()) {
@@ -294,9 +292,8 @@ impl GroupNeeds {
         };
         let subscription: Arc<str> = link_stream(name).into();
         if let Some(selector) = selector.cloned() {
-            let from =
-                first_unread(&reader.with_claim(claim), &selector, Start::Position(position))?;
-            self.unread.push(Unread { subscription, selector, claim, from });
+            let start = Start::Position(position);
+            self.unread.push(Unread::new(reader, subscription, selector, claim, start)?);
         } else {
             self.add_rest(position, &subscription);
         }

@@ -2,6 +2,7 @@
 //! them. Between two pages only the name of the last stream is kept, so a scavenge of any size takes little memory, and
 //! an interrupted one continues or is repeated.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use futures::future::OptionFuture;
@@ -10,8 +11,8 @@ use reckon_base::metrics::Tally;
 use reckon_engine::engine::archives::{Archive, ArchiveCommand, ArchiveOutcome};
 use reckon_engine::engine::links::link_stream;
 use reckon_engine::engine::{
-    Command, CutOutcome, Listing, Outcome, ReadError, Refusal, Scavenge, StateReader, StreamPage,
-    StreamState,
+    Command, CutOutcome, Listing, Outcome, PageWork, ReadError, Refusal, Scavenge, StateReader,
+    StreamPage, StreamState, StreamSummary,
 };
 use reckon_engine::event::METADATA_PREFIX;
 use reckon_raft::Member;
@@ -195,16 +196,13 @@ impl Scavenger {
     ) -> Result<(Vec<Choice>, Option<String>), ScavengeError> {
         let mut choices: Vec<Choice> = Vec::new();
         let mut names_bytes = 0;
-        let mut streams = streams.into_iter().peekable();
-        while streams.peek().is_some() {
-            let step: Vec<_> = streams.by_ref().take(limits::SCAVENGE_STEP_STREAMS).collect();
-            let last = step.last().map(|stream| stream.stream_id.clone());
+        let mut streams = VecDeque::from(streams);
+        while !streams.is_empty() {
             let (reader, job, needs) = (self.member.reader(), Arc::clone(job), needs.cloned());
-            let choosing = move || {
-                let chosen = step.into_iter().map(|it| job.choose(&reader, needs.as_deref(), it));
-                chosen.filter_map(Result::transpose).collect::<Result<Vec<_>, _>>()
-            };
-            let chosen = self.member.offload().run(choosing).await?;
+            let choosing = move || ChoiceStep::run(&reader, &job, needs.as_deref(), streams);
+            let ChoiceStep { choices: chosen, last, rest } =
+                self.member.offload().run(choosing).await?;
+            streams = rest;
             names_bytes += chosen.iter().map(|choice| choice.stream_id.len()).sum::<usize>();
             choices.extend(
                 chosen.into_iter().filter(|it| !self.skips_archives || it.events_to_archive() == 0),
@@ -212,7 +210,7 @@ impl Scavenger {
             let archived: u64 = choices.iter().map(Choice::events_to_archive).sum();
             let is_full = names_bytes + NAMES_BYTES_OF_STEP > limits::SCAVENGE_NAMES_BYTES_MAX
                 || archived >= limits::ARCHIVE_BATCH_EVENTS;
-            if streams.peek().is_some() && (is_full || Instant::now() >= give_up) {
+            if !streams.is_empty() && (is_full || Instant::now() >= give_up) {
                 return Ok((choices, last));
             }
         }
@@ -307,6 +305,35 @@ impl Scavenger {
 
 /// The most bytes that the names of one step can have.
 const NAMES_BYTES_OF_STEP: usize = limits::SCAVENGE_STEP_STREAMS * limits::STREAM_ID_BYTES_MAX;
+
+/// The cuts that were chosen without a pause.
+#[derive(Debug, Default)]
+pub(super) struct ChoiceStep {
+    pub choices: Vec<Choice>,
+    /// The name of the last stream of the step.
+    pub last: Option<String>,
+    /// The streams for later steps.
+    pub rest: VecDeque<StreamSummary>,
+}
+
+impl ChoiceStep {
+    /// Chooses the cuts of the first streams, until the work of a page is spent.
+    pub fn run(
+        reader: &StateReader,
+        job: &Job,
+        needs: Option<&Needs>,
+        streams: VecDeque<StreamSummary>,
+    ) -> Result<Self, ReadError> {
+        let mut step = Self { rest: streams, ..Self::default() };
+        let mut work = PageWork::default();
+        for _ in 0..limits::SCAVENGE_STEP_STREAMS {
+            let Some(stream) = step.rest.pop_front_if(|_| !work.is_spent()) else { break };
+            step.last = Some(stream.stream_id.clone());
+            step.choices.extend(job.choose(reader, needs, stream, &mut work)?);
+        }
+        Ok(step)
+    }
+}
 
 /// Lists the next streams of a job.
 fn list(reader: &StateReader, job: &Job, after: Option<&str>) -> Result<StreamPage, ReadError> {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use reckon_base::limits;
 use reckon_engine::engine::holds::{Claim, HeldStream, Release, Skipped, StreamRelease};
 use reckon_engine::engine::{
-    Command, Dropped, Outcome, ReadError, RecordedEvent, Refusal, StateReader, StreamRead,
+    Command, Dropped, Outcome, PageWork, ReadError, RecordedEvent, Refusal, StateReader, StreamRead,
 };
 use reckon_raft::Member;
 use tokio::time::{Instant, sleep};
@@ -137,21 +137,51 @@ impl Releaser {
         holding: Holding,
     ) -> Result<(Vec<Release>, Released), ScavengeError> {
         let needs = Needs::current(&mut self.needs, &self.member).await?;
-        let reader = self.member.reader().with_claim(Claim::ALL);
-        let choosing = move || {
-            let (mut chosen, mut rest) = (Vec::new(), Released::default());
-            for stream_id in &*streams {
-                if let Some(held) = reader.held_stream(stream_id)? {
-                    chosen.extend(choose_in_stream(&reader, &needs, held, holding, &mut rest)?);
-                }
+        let mut choice = ReleaseChoice::default();
+        while choice.examined < streams.len() {
+            let reader = self.member.reader().with_claim(Claim::ALL);
+            let needs = Arc::clone(&needs);
+            let streams = Arc::clone(&streams);
+            let choosing = move || choice.advance(&reader, &needs, &streams, holding);
+            choice = self.member.offload().run(choosing).await?;
+        }
+        let ReleaseChoice { chosen, rest, .. } = choice;
+        let skips_max = chosen.iter().map(|it| it.skipped.len()).max().unwrap_or(0).max(1);
+        let commands = chosen.chunks(limits::RELEASE_SKIPS_MAX.div_ceil(skips_max));
+        let commands = commands
+            .map(|it| Release { subscription_changes: needs.changes(), streams: it.to_vec() });
+        Ok((commands.collect(), rest))
+    }
+}
+
+/// The releases that are chosen for the first streams of a list.
+#[derive(Debug, Default)]
+struct ReleaseChoice {
+    /// Number of these streams.
+    examined: usize,
+    chosen: Vec<StreamRelease>,
+    rest: Released,
+}
+
+impl ReleaseChoice {
+    /// Adds the next streams, until the work of a page is spent.
+    fn advance(
+        mut self,
+        reader: &StateReader,
+        needs: &Needs,
+        streams: &[String],
+        holding: Holding,
+    ) -> Result<Self, ReadError> {
+        let mut work = PageWork::default();
+        while let Some(stream_id) = streams.get(self.examined).filter(|_| !work.is_spent()) {
+            if let Some(held) = reader.held_stream(stream_id)? {
+                let rest = &mut self.rest;
+                self.chosen
+                    .extend(choose_in_stream(reader, needs, held, holding, rest, &mut work)?);
             }
-            let skips_max = chosen.iter().map(|it| it.skipped.len()).max().unwrap_or(0).max(1);
-            let commands = chosen.chunks(limits::RELEASE_SKIPS_MAX.div_ceil(skips_max));
-            let commands = commands
-                .map(|it| Release { subscription_changes: needs.changes(), streams: it.to_vec() });
-            Ok((commands.collect(), rest))
-        };
-        self.member.offload().run(choosing).await
+            self.examined += 1;
+        }
+        Ok(self)
     }
 }
 
@@ -169,6 +199,7 @@ fn choose_in_stream(
     HeldStream { stream_id, versions, .. }: HeldStream,
     holding: Holding,
     rest: &mut Released,
+    work: &mut PageWork,
 ) -> Result<Option<StreamRelease>, ReadError> {
     let Range { start, mut end } = versions;
     let forced = match holding {
@@ -176,7 +207,7 @@ fn choose_in_stream(
         Holding::Since(0) => start,
         Holding::Since(time_us) => reader.first_version_at(&stream_id, time_us)?.clamp(start, end),
     };
-    let needed = needs.first_in(reader, &stream_id, forced..end)?;
+    let needed = needs.first_in(reader, &stream_id, forced..end, work)?;
     #[cfg(feature = "planted-bugs")]
     let needed =
         needed.filter(|_| !reckon_base::planted::has(reckon_base::planted::Planted::ReleasedEarly));
@@ -190,7 +221,7 @@ fn choose_in_stream(
     let position_of =
         |version| event_from(reader, &stream_id, version).map(|it| it.map_or(0, |it| it.position));
     let mut skipped = Vec::new();
-    for (holder, needed) in needs.count_in(reader, &stream_id, start..forced)? {
+    for (holder, needed) in needs.count_in(reader, &stream_id, start..forced, work)? {
         let events = Dropped {
             first_position: position_of(needed.versions.start)?,
             last_position: position_of(needed.versions.end - 1)?,

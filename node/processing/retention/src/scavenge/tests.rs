@@ -4,9 +4,10 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use reckon_api::v1;
+use reckon_base::limits;
 use reckon_engine::engine::{
-    Command, Expectation, FeatureLevel, LogPosition, SharedEngine, StateReader, StreamAppend,
-    SubscriptionCommand, encode_group,
+    Command, Expectation, FeatureLevel, LogPosition, PageWork, SharedEngine, StateReader,
+    StreamAppend, SubscriptionCommand, encode_group,
 };
 use reckon_engine::event::{EventDraft, encode_record};
 use reckon_engine::filter::StreamNameFilter;
@@ -14,9 +15,10 @@ use uuid::Uuid;
 
 use super::clock::last_trusted_write_us;
 use super::cut::Removal;
-use super::holders::Holders;
+use super::holders::{Holder, Holders};
 use super::job::{Holding, Job, Recent, Rule, Streams};
 use super::needs::{Needed, Needs};
+use super::page::ChoiceStep;
 use super::retention::Retention;
 
 #[derive(Debug, Default)]
@@ -35,8 +37,13 @@ impl Tested {
 
     /// Appends an event to the stream `a`.
     fn append(&mut self, epoch_us: u64) {
-        let draft = EventDraft::new(Uuid::now_v7(), "happened", b"");
-        let record = encode_record("a", &[draft]).unwrap();
+        self.append_many(epoch_us, "a", "happened", "", 1);
+    }
+
+    fn append_many(&mut self, epoch_us: u64, stream: &str, kind: &str, data: &str, events: usize) {
+        let draft = |_| EventDraft::new(Uuid::now_v7(), kind, data.as_bytes());
+        let drafts: Vec<_> = (0..events).map(draft).collect();
+        let record = encode_record(stream, &drafts).unwrap();
         let appends = vec![StreamAppend { expectation: Expectation::Any, record }];
         self.apply(epoch_us, &Command::Append { appends, condition: None, checks: Vec::new() });
     }
@@ -52,6 +59,13 @@ impl Tested {
         let definition = definition.encode_to_vec().into();
         let create = SubscriptionCommand::Create { name: name.to_owned(), definition };
         self.apply(1, &Command::Subscription(create));
+    }
+
+    /// Creates the subscription `large` of the events with a total above 100.
+    fn subscribe_to_large_totals(&mut self) {
+        let expression = "event.data.total > 100".to_owned();
+        let payload = v1::EventPayload { expression, conditions: Vec::new() };
+        self.subscribe_to("large", Some(v1::selector::Kind::EventPayload(payload)));
     }
 
     fn reader(&self) -> StateReader {
@@ -84,8 +98,65 @@ fn subscription_needs_events_appended_later() {
     tested.subscribe();
     let needs = Needs::read(&tested.reader()).unwrap();
     tested.append(2);
-    let needed = needs.first_in(&tested.reader(), "a", 0..1).unwrap();
+    let needed = needs.first_in(&tested.reader(), "a", 0..1, &mut PageWork::default()).unwrap();
     assert_eq!(needed, Some(Needed { version: 0, subscription: "mail".into() }));
+}
+
+#[test]
+fn search_examines_no_event_of_other_streams() {
+    let mut tested = Tested::default();
+    tested.subscribe_to_large_totals();
+    // The selector counts each of these events on which it is evaluated, because the field is missing.
+    tested.append_many(2, "backlog", "happened", "{}", 100);
+    tested.append_many(2, "a", "happened", r#"{"total": 1}"#, 2);
+    tested.append_many(2, "a", "happened", r#"{"total": 101}"#, 1);
+    let reader = tested.reader();
+    let needs = Needs::read(&reader).unwrap();
+    let mut work = PageWork::default();
+    let needed = needs.first_in(&reader, "a", 0..3, &mut work).unwrap();
+    assert_eq!(needed, Some(Needed { version: 2, subscription: "large".into() }));
+    assert_eq!(needs.count_in(&reader, "a", 0..3, &mut work).unwrap()["large"].count, 1);
+    let (_, [Holder::Subscription { selector, .. }]) = needs.holders.groups_of("a").next().unwrap()
+    else {
+        panic!("the store has one subscription");
+    };
+    assert_eq!(selector.failures(), None);
+    needs.first_in(&reader, "backlog", 0..100, &mut work).unwrap();
+    assert_eq!(selector.failures().unwrap().events, 100);
+}
+
+#[test]
+fn index_passes_a_long_stream_of_other_types() {
+    let mut tested = Tested::default();
+    tested.subscribe_to("rare", Some(v1::selector::Kind::EventType("rare".to_owned())));
+    for _ in 0..limits::SCAVENGE_NEEDS_PAGES_MAX + 2 {
+        tested.append_many(2, "a", "happened", "", limits::READ_PAGE_EVENTS_MAX);
+    }
+    let version = tested.reader().events();
+    tested.append_many(2, "a", "rare", "", 1);
+    let reader = tested.reader();
+    let needs = Needs::read(&reader).unwrap();
+    for _ in 0..2 {
+        let needed = needs.first_in(&reader, "a", 0..version + 1, &mut PageWork::default());
+        assert_eq!(needed.unwrap(), Some(Needed { version, subscription: "rare".into() }));
+    }
+}
+
+#[test]
+fn examined_events_end_a_step_of_choices() {
+    let mut tested = Tested::default();
+    tested.subscribe_to_large_totals();
+    let data = format!(r#"{{"total": 1, "text": "{}"}}"#, "x".repeat(1_000_000));
+    tested.append_many(2, "a", "happened", &data, 6);
+    tested.append_many(2, "b", "happened", &data, 2);
+    let reader = tested.reader();
+    let needs = Needs::read(&reader).unwrap();
+    let job = Job { holding: Holding::Since(0), ..all_but_newest() };
+    let streams = ["a", "b"].map(|name| reader.stream(name).unwrap().summary().cloned().unwrap());
+    let step = ChoiceStep::run(&reader, &job, Some(&needs), streams.into()).unwrap();
+    assert_eq!(step.last.as_deref(), Some("a"));
+    assert_eq!(step.choices[0].cut.before, 5);
+    assert_eq!(step.rest.len(), 1);
 }
 
 #[test]
@@ -99,7 +170,7 @@ fn events_of_possible_retries_remain() {
     for (since_us, position, before) in [(31, 0, 2), (20, 0, 1), (0, 0, 0), (0, 1, 1), (0, 3, 2)] {
         let job = Job { recent: Some(Recent { since_us, position }), ..all_but_newest() };
         let stream = reader.stream("a").unwrap().summary().cloned().unwrap();
-        let choice = job.choose(&reader, None, stream).unwrap().unwrap();
+        let choice = job.choose(&reader, None, stream, &mut PageWork::default()).unwrap().unwrap();
         assert_eq!(choice.cut.before, before, "{since_us} {position}");
     }
 }
@@ -116,7 +187,8 @@ fn forgotten_subscription_holds_only_recent_events() {
     for (held_since_us, before) in [(0, 0), (10, 0), (11, 1), (30, 2), (31, 3), (50, 3)] {
         let job = Job { holding: Holding::Since(held_since_us), ..all_but_newest() };
         let stream = reader.stream("a").unwrap().summary().cloned().unwrap();
-        let choice = job.choose(&reader, Some(&needs), stream).unwrap().unwrap();
+        let choice =
+            job.choose(&reader, Some(&needs), stream, &mut PageWork::default()).unwrap().unwrap();
         assert_eq!(choice.cut.before, before, "{held_since_us}");
     }
 }
@@ -157,7 +229,10 @@ fn stream_is_compared_only_with_related_subscriptions() {
         let groups = holders.groups_of(stream_id);
         assert_eq!(groups.map(|(_, group)| group.len()).sum::<usize>(), related, "{stream_id}");
     }
-    let needed = Needs::read(&reader).unwrap().first_in(&reader, "a", 0..1).unwrap();
+    let needed = Needs::read(&reader)
+        .unwrap()
+        .first_in(&reader, "a", 0..1, &mut PageWork::default())
+        .unwrap();
     assert_eq!(needed, Some(Needed { version: 0, subscription: "short".into() }));
 }
 
