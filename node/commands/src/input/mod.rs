@@ -4,7 +4,7 @@ pub mod lines;
 pub mod records;
 
 use std::fs::File;
-use std::io::{self, Read as _};
+use std::io;
 use std::os::fd::AsFd as _;
 use std::os::unix::fs::FileTypeExt as _;
 
@@ -23,13 +23,12 @@ pub fn content(argument: &str, may_be_stdin: bool) -> Result<Vec<u8>, Failure> {
         |source| Failure::Input { name, source }
     };
     if may_be_stdin && argument == STDIN {
-        let mut bytes = Vec::new();
-        io::stdin().read_to_end(&mut bytes).map_err(of("standard input"))?;
+        let bytes = text::read_bytes(io::stdin()).map_err(of("standard input"))?;
         crate::output::progress::record_interaction();
         return Ok(bytes);
     }
     match argument.strip_prefix('@') {
-        Some(file) => std::fs::read(file).map_err(of(file)),
+        Some(file) => text::read_file(file).map_err(of(file)),
         None => Ok(argument.as_bytes().to_vec()),
     }
 }

@@ -1,6 +1,8 @@
 //! Finds the store and its cluster.
 
-use std::path::PathBuf;
+use std::error::Error;
+use std::fs::File;
+use std::path::{Path, PathBuf};
 
 use kube::api::ListParams;
 use kube::config::{KubeConfigOptions, Kubeconfig};
@@ -81,11 +83,17 @@ impl Store {
     }
 }
 
+fn read_kubeconfig(file: &Path) -> Result<Kubeconfig, Box<dyn Error + Send + Sync>> {
+    let text = reckon_api::text::read(File::open(file)?)?;
+    // The library resolves relative paths only in a file that it reads itself, without a limit.
+    Ok(if file.is_file() { Kubeconfig::read_from(file)? } else { Kubeconfig::from_yaml(&text)? })
+}
+
 async fn load_config(target: &Target) -> Result<Config, Failure> {
     let options = KubeConfigOptions { context: target.context.clone(), ..Default::default() };
     let read = match &target.kubeconfig {
         Some(file) => {
-            let read = Kubeconfig::read_from(file).map_err(|error| {
+            let read = read_kubeconfig(file).map_err(|error| {
                 Failure::usage(format!("--kubeconfig: {} cannot be used: {error}", file.display()))
             })?;
             Config::from_custom_kubeconfig(read, &options).await

@@ -1,7 +1,7 @@
 //! The streams whose first events are removed.
 
 use std::collections::{BTreeMap, HashMap};
-use std::io::{self, BufRead};
+use std::io::{self, BufRead, Read};
 
 use futures::TryStreamExt as _;
 use reckon_api::v1::filter_term::Kind;
@@ -9,6 +9,7 @@ use reckon_api::{Client, Reason, v1};
 
 use super::history::Exported;
 use crate::failure::Failure;
+use crate::input::lines::LINE_BYTES_MAX;
 
 /// The most streams that a notice names.
 const STREAMS_NAMED_MAX: usize = 20;
@@ -54,14 +55,16 @@ impl Beginnings {
     }
 
     /// Names the streams of which an export has events that the store has removed since.
-    pub fn describe_outdated(&self, export: impl BufRead) -> io::Result<Option<String>> {
+    pub fn describe_outdated(&self, mut export: impl BufRead) -> io::Result<Option<String>> {
         let mut outdated = BTreeMap::new();
-        for line in export.split(b'\n') {
-            if let Ok(Exported { stream, version, .. }) = serde_json::from_slice(&line?)
+        let mut line = Vec::new();
+        while Read::take(&mut export, LINE_BYTES_MAX + 1).read_until(b'\n', &mut line)? > 0 {
+            if let Ok(Exported { stream, version, .. }) = serde_json::from_slice(&line)
                 && let Some(&first) = self.0.get(&stream).filter(|first| version < **first)
             {
                 outdated.insert(stream, first);
             }
+            line.clear();
         }
         let named = outdated.iter().take(STREAMS_NAMED_MAX);
         let mut named: Vec<_> =

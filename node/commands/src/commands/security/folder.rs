@@ -7,6 +7,7 @@ use std::net::IpAddr;
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 
+use reckon_api::text;
 use reckon_security::authority::{Authority, Usage, Validity};
 use reckon_security::files::{ACCESS, AUTHORITIES, NODE, OPERATOR_NAME};
 use reckon_security::policy::{Policy, Subject};
@@ -77,7 +78,7 @@ impl Folder {
     pub fn open(path: PathBuf, validity: Validity) -> Result<Self, Failure> {
         let read = |name: &str| {
             let file = path.join(name);
-            fs::File::open(&file).and_then(reckon_api::text::read).map_err(inaccessible(&file))
+            fs::File::open(&file).and_then(text::read).map_err(inaccessible(&file))
         };
         let authority = Authority::from_pem(&read(AUTHORITIES)?, &read(AUTHORITY_KEY)?)
             .map_err(invalid("the CA"))?;
@@ -92,7 +93,8 @@ impl Folder {
 
     /// Gives new certificates no longer a lifetime than those of the nodes have.
     pub fn keep_lifetime(mut self) -> Self {
-        let read = |member: &String| fs::read(self.path.join(NODES).join(member).join(NODE)).ok();
+        let read =
+            |member: &String| text::read_file(self.path.join(NODES).join(member).join(NODE)).ok();
         let described = self.members.iter().filter_map(|it| certificate::describe(read(it)?).ok());
         if let Some(longest) = described.map(|it| lifetime(it.validity)).max() {
             let Validity { not_before, not_after } = self.validity;
@@ -107,7 +109,7 @@ impl Folder {
         for member in &self.members {
             check_name(member)?;
             let folder = self.path.join(NODES).join(member);
-            let previous = fs::read(folder.join(NODE)).unwrap_or_default();
+            let previous = text::read_file(folder.join(NODE)).unwrap_or_default();
             let mut names =
                 certificate::describe(previous).map_or_else(|_| Vec::new(), |it| it.names);
             names.extend(aliases.iter().chain([member]).cloned());
@@ -165,7 +167,7 @@ impl Folder {
             let file = entry.map_err(inaccessible(&folder))?.file_name();
             if let Some(name) = file.to_str().and_then(|file| file.strip_suffix(".pem")) {
                 let path = folder.join(&file);
-                let pem = fs::read(&path).map_err(inaccessible(&path))?;
+                let pem = text::read_file(&path).map_err(inaccessible(&path))?;
                 let mut validity = certificate::describe(pem).map_err(invalid(name))?.validity;
                 if lifetime(validity) < lifetime(self.validity).min(LIFETIME_SECONDS_DEFAULT) {
                     self.kept.push((name.to_owned(), validity));

@@ -8,11 +8,11 @@ mod sign;
 #[cfg(test)]
 mod tests;
 
-use std::io::{self, Read as _};
+use std::io;
 use std::path::Path;
 
-use reckon_api::Client;
 use reckon_api::client::Token;
+use reckon_api::{Client, text};
 use reckon_security::capability::{self, TokenError};
 
 use crate::failure::Failure;
@@ -91,15 +91,11 @@ fn read_token(path: &Path) -> Result<String, Failure> {
     if bytes.first() == Some(&capability::BINARY_VERSION) {
         return Ok(capability::from_binary(&bytes)?);
     }
-    Ok(String::from_utf8_lossy(&reckon_api::text::unmarked(&bytes)).trim().to_owned())
+    Ok(String::from_utf8_lossy(&text::unmarked(&bytes)).trim().to_owned())
 }
 
 fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
-    let read = if path == Path::new("-") {
-        let mut bytes = Vec::new();
-        io::stdin().read_to_end(&mut bytes).map(|_| bytes)
-    } else {
-        std::fs::read(path)
-    };
+    let read =
+        if path == Path::new("-") { text::read_bytes(io::stdin()) } else { text::read_file(path) };
     read.map_err(|source| Failure::Input { name: path.display().to_string(), source })
 }

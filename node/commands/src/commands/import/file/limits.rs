@@ -10,3 +10,7 @@ pub const DESCRIBED_FAULTS_MAX: usize = 5;
 pub const SHOWN_CHARS_MAX: usize = 64;
 /// The names of columns that a message lists.
 pub const SHOWN_NAMES_MAX: usize = 30;
+/// The columns of a table: those of Excel. Each takes memory, also if it is empty.
+pub const COLUMNS_MAX: usize = 16_384;
+/// The first pass over a file ends if it begins with this many invalid records. It is then probably the wrong file.
+pub const LEADING_FAULTS_MAX: usize = 1_000;

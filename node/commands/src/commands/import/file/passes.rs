@@ -13,6 +13,7 @@ use super::convert::{Entry, Origin};
 use super::doubts::Doubts;
 use super::entries::{Entries, Reading};
 use super::fault::{Fault, FaultAt};
+use super::limits::LEADING_FAULTS_MAX;
 use super::time_order::TimeOrder;
 use crate::failure::Failure;
 use crate::input::STDIN;
@@ -91,14 +92,18 @@ fn read_once(
 }
 
 /// The first pass. It leaves invalid lines to the second one, and ends at once if the file begins as an export.
-fn check(input: impl BufRead, reading: &Reading) -> Result<Doubts, FaultAt> {
+pub(super) fn check(input: impl BufRead, reading: &Reading) -> Result<Doubts, FaultAt> {
     let mut entries = Entries::new(input, reading)?;
     let mut order = TimeOrder::default();
+    let mut has_valid_entry = false;
     for (index, entry) in entries.by_ref().enumerate() {
+        has_valid_entry |= entry.is_ok();
         match entry.and_then(refuse_disorder) {
             Ok(entry) if index == 0 && entry.origin == Origin::Export => break,
             Ok(entry) if reading.preserves && !reading.redates => order.check(&entry.row)?,
             Err(refusal @ FaultAt { fault: Fault::Refused { .. }, .. }) => return Err(refusal),
+            // The second pass then fails at the first entry.
+            Err(_) if !has_valid_entry && index >= LEADING_FAULTS_MAX => break,
             _ => {}
         }
     }

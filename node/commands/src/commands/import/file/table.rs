@@ -11,6 +11,7 @@ use reckon_api::text;
 
 use super::copy_text::{self, Backslashes};
 use super::fault::Fault;
+use super::limits::COLUMNS_MAX;
 use super::record::{Cell, Dialect, Record, Value};
 use crate::input::lines::LINE_BYTES_MAX;
 use crate::output::words::count;
@@ -154,7 +155,11 @@ impl<R: BufRead> Table<R> {
         if !has_more? {
             return Ok(false);
         }
-        while !self.read_cell()? {}
+        while !self.read_cell()? {
+            if self.row.len() == COLUMNS_MAX {
+                return Err(invalid(format!("the row has more than {COLUMNS_MAX} columns")));
+            }
+        }
         Ok(true)
     }
 

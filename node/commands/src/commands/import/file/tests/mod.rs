@@ -12,6 +12,7 @@ use clap::Parser as _;
 use reckon_import::{Row, RowTime};
 
 use super::fault::FaultAt;
+use super::limits::{COLUMNS_MAX, LEADING_FAULTS_MAX};
 use super::passes::read_file;
 use crate::commands::import::Import;
 
@@ -116,4 +117,21 @@ fn options_of_files_conflict_with_a_database() {
         );
     }
     assert!(Command::try_parse_from(["import", "--from=esdb://a", "--preserve"]).is_ok());
+}
+
+#[test]
+fn first_pass_leaves_a_wrong_file_early() {
+    let import = Command::parse_from(["import", "events.json"]).import;
+    let reading = import.file.reading(import.redate);
+    let wrong = "{ a line of a log\n".repeat(10 * LEADING_FAULTS_MAX);
+    let mut rest = wrong.as_bytes();
+    assert!(super::passes::check(&mut rest, &reading).is_ok());
+    assert!(rest.len() > wrong.len() / 2);
+    assert!(read(&wrong, "").fault.is_some());
+}
+
+#[test]
+fn row_of_countless_columns_is_refused() {
+    let fault = read("a,".repeat(2 * COLUMNS_MAX), "").fault;
+    assert!(format!("{fault:?}").contains("more than 16384 columns"), "{fault:?}");
 }
