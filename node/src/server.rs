@@ -40,7 +40,7 @@ pub struct Options {
     pub kurrentdb: Option<reckon_kurrentdb::Options>,
 }
 
-/// Serves peers until `stop` is cancelled and all requests are answered.
+/// Serves peers until `stop` is cancelled and all requests are answered. Start it before the node opens.
 pub async fn peers<C>(
     incoming: impl Stream<Item = io::Result<C>>,
     node: Node,
@@ -50,6 +50,9 @@ pub async fn peers<C>(
 where
     C: AsyncRead + AsyncWrite + Connected + Unpin + Send + 'static,
 {
+    if stop.run_until_cancelled(node.wait_for_peer_service()).await.is_none() {
+        return Ok(());
+    }
     let incoming = incoming.map_ok(|stream| limits::PEER_KEEP_ALIVE.server(stream));
     Server::builder()
         .tcp_nodelay(true)
@@ -149,6 +152,7 @@ async fn wait_for_renewal(node: &Node) {
 /// Creates the services of Reckon, and starts their tasks on the current runtime.
 fn routes(node: &Node, metrics: &Metrics, options: Options) -> ClientRoutes {
     let monitors = Health::start(node, metrics, options.health);
+    reckon_member::scrubber::start(node, metrics);
     let revocations = Revocations::new(node.clone());
     let callers = Callers::start(node, &revocations, metrics);
     let guard = Guard::new(node.options().name.clone(), callers.clone(), metrics.clone());

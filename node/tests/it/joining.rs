@@ -184,6 +184,13 @@ impl Peer for OldNode {
         unanswered()
     }
 
+    async fn read_blocks(
+        &self,
+        _request: Request<v1::ReadBlocksRequest>,
+    ) -> Result<Response<v1::ReadBlocksResponse>, Status> {
+        unanswered()
+    }
+
     async fn get_checkpoint(
         &self,
         _request: Request<v1::GetCheckpointRequest>,

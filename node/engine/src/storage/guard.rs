@@ -12,6 +12,8 @@
 use std::io;
 use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
+
 use super::activity::{FileActivity, RunningWrites, VolumeActivity};
 use super::error::is_full;
 use super::volume::{Volume, VolumeFile};
@@ -105,6 +107,10 @@ impl Volume for GuardedVolume {
 
     fn open(&self, path: &str) -> io::Result<Arc<dyn VolumeFile>> {
         Ok(self.guard_file(path, self.inner.open(path)?))
+    }
+
+    fn read_uncached(&self, path: &str, offset: u64, bytes_max: usize) -> io::Result<Bytes> {
+        self.inner.read_uncached(path, offset, bytes_max)
     }
 
     fn list(&self, folder: &str) -> io::Result<Vec<String>> {

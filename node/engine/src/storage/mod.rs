@@ -29,6 +29,7 @@ mod records;
 mod recovery;
 mod reports;
 mod run;
+mod scrub_record;
 mod sealed;
 mod standby;
 mod store;
@@ -58,12 +59,13 @@ pub(crate) use records::LastBlock;
 pub use records::{Amount, RecordsEntries, RecordsReader, RecordsSummary, RecordsWriter};
 pub use recovery::Recovery;
 pub use run::{RunEntries, RunReader, RunWriter};
+pub use scrub_record::{ScrubCursor, ScrubRecord};
 pub use sealed::{Sealed, SealedLayer, SealedRecords};
 pub use standby::{Standby, StandbyPromotion};
 pub use store::{
     CACHE_BYTES_DEFAULT, FileCheck, Interruption, KeyEntries, MergePlan, OpenError, Options, Pin,
-    Reclaimed, RemovedPart, RemovedPartOf, SealHash, SealInput, SealedFile, Share, Staged, Store,
-    StoreError,
+    Rebuild, RebuildStep, Rebuilt, Reclaimed, RemovedPart, RemovedPartOf, ScrubPass, ScrubStep,
+    SealHash, SealInput, SealedFile, Share, Staged, Store, StoreError,
 };
 pub(crate) use stream_cache::StreamCache;
 pub use table::{DigestCheck, DigestChecks, Summary};

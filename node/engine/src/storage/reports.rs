@@ -28,6 +28,10 @@ impl DamageReports {
         self.paths.lock().is_empty()
     }
 
+    pub fn list(&self) -> BTreeSet<String> {
+        self.paths.lock().clone()
+    }
+
     pub fn take(&self) -> BTreeSet<String> {
         std::mem::take(&mut self.paths.lock())
     }

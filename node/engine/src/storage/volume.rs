@@ -11,6 +11,7 @@ use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use rustix::fs::FlockOperation;
 
@@ -24,6 +25,11 @@ pub trait Volume: fmt::Debug + Send + Sync + 'static {
     fn create(&self, path: &str) -> io::Result<Arc<dyn VolumeFile>>;
     /// Opens a file for reading and writing.
     fn open(&self, path: &str) -> io::Result<Arc<dyn VolumeFile>>;
+    /// Reads from the disk itself: it neither uses nor fills the page cache. Returns fewer than `bytes_max` bytes only
+    /// at the end of the file. Both numbers are multiples of [`limits::DISK_PAGE_BYTES`].
+    fn read_uncached(&self, path: &str, offset: u64, bytes_max: usize) -> io::Result<Bytes> {
+        read_up_to(&*self.open(path)?, offset, bytes_max)
+    }
     /// The sorted names of the files and folders in a folder. Fails with `NotADirectory` for a file.
     fn list(&self, folder: &str) -> io::Result<Vec<String>>;
     /// Renames a file and replaces an existing one. Durable once both folders are synced.
@@ -144,6 +150,17 @@ impl Volume for DirectoryVolume {
         Ok(Arc::new(RealFile(open_when_possible(|| options.open(&path))?)))
     }
 
+    #[cfg(target_os = "linux")]
+    fn read_uncached(&self, path: &str, offset: u64, bytes_max: usize) -> io::Result<Bytes> {
+        match read_direct(&self.path_of(path), offset, bytes_max) {
+            // The file system has no direct I/O.
+            Err(error) if error.kind() == io::ErrorKind::InvalidInput => {
+                read_up_to(&*self.open(path)?, offset, bytes_max)
+            }
+            read => read,
+        }
+    }
+
     fn list(&self, folder: &str) -> io::Result<Vec<String>> {
         let mut names = Vec::new();
         let folder = self.path_of(folder);
@@ -204,6 +221,37 @@ impl Volume for DirectoryVolume {
     }
 }
 
+fn read_up_to(file: &dyn VolumeFile, offset: u64, bytes_max: usize) -> io::Result<Bytes> {
+    let left = file.bytes()?.saturating_sub(offset);
+    let mut buffer = vec![0; left.min(bytes_max as u64) as usize];
+    file.read_at(offset, &mut buffer)?;
+    Ok(buffer.into())
+}
+
+#[cfg(target_os = "linux")]
+fn read_direct(path: &Path, offset: u64, bytes_max: usize) -> io::Result<Bytes> {
+    use rustix::fs::{Mode, OFlags};
+
+    use crate::limits::DISK_PAGE_BYTES;
+
+    let flags = OFlags::RDONLY | OFlags::DIRECT | OFlags::CLOEXEC;
+    let file = File::from(rustix::fs::open(path, flags, Mode::empty())?);
+    let mut buffer = vec![0; bytes_max + DISK_PAGE_BYTES];
+    let address = buffer.as_ptr().addr();
+    let start = address.next_multiple_of(DISK_PAGE_BYTES) - address;
+    let aligned = &mut buffer[start..start + bytes_max];
+    let mut filled = 0;
+    while filled < bytes_max {
+        let read = file.read_at(&mut aligned[filled..], offset + filled as u64)?;
+        filled += read;
+        // Only the last page of a file can be incomplete.
+        if read == 0 || !read.is_multiple_of(DISK_PAGE_BYTES) {
+            break;
+        }
+    }
+    Ok(Bytes::from(buffer).slice(start..start + filled))
+}
+
 #[derive(Debug)]
 struct RealFile(File);
 
@@ -234,5 +282,29 @@ impl VolumeFile for RealFile {
     fn sync_data(&self) -> io::Result<()> {
         // `fdatasync` on Linux. On macOS `F_FULLFSYNC`, because `fsync` leaves the data in the cache of the drive.
         self.0.sync_data()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::limits::DISK_PAGE_BYTES as PAGE;
+
+    #[test]
+    fn uncached_read_ends_with_the_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let volume = DirectoryVolume::open(folder.path()).unwrap();
+        for bytes in [1, PAGE, 2 * PAGE, 3 * PAGE + 7] {
+            let path = bytes.to_string();
+            let contents: Vec<u8> = (0..bytes).map(|at| (at % 251) as u8).collect();
+            volume.create(&path).unwrap().write_at(0, &contents).unwrap();
+            for offset in [0, PAGE, 2 * PAGE, 4 * PAGE] {
+                let read = volume.read_uncached(&path, offset as u64, 2 * PAGE).unwrap();
+                let expected = &contents[offset.min(bytes)..(offset + 2 * PAGE).min(bytes)];
+                assert!(read == expected, "{bytes} bytes from {offset}");
+            }
+        }
+        let missing = volume.read_uncached("missing", 0, PAGE).unwrap_err();
+        assert_eq!(missing.kind(), io::ErrorKind::NotFound);
     }
 }

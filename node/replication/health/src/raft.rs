@@ -44,6 +44,7 @@ pub async fn observe(node: Node, probes: NodeProbes, metrics: Metrics) {
     loop {
         let standby = node.standby_status().unwrap_or_default();
         metrics.backups().set_standby(&standby, (node.environment().clock)());
+        metrics.storage().set_scrub(&node.scrub_status(), node.store().damaged_files().len());
         if let Some((total, available)) = node.standby_disk().filter(|_| !joined) {
             metrics.set_disk_space(total, available);
         }

@@ -10,5 +10,6 @@ pub mod keys;
 pub mod node;
 pub mod read_replica;
 pub mod recovery;
+pub mod scrubber;
 pub mod shutdown;
 pub mod standby;

@@ -60,7 +60,7 @@ impl FetchError {
     }
 
     /// Whether the other member answered that it cannot send this file. It may have others.
-    fn is_refusal(&self) -> bool {
+    pub(crate) fn is_refusal(&self) -> bool {
         matches!(self, Self::Peer(status) if Reason::of(status) == Some(Reason::NotReady))
     }
 }

@@ -25,6 +25,7 @@ pub mod prefetcher;
 pub mod proposer;
 mod raft_log;
 pub mod reads;
+mod rebuilder;
 pub mod repairer;
 pub mod restored;
 mod role_changes;

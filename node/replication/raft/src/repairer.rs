@@ -1,10 +1,11 @@
-//! Repairs damaged sealed files: a damaged file is fenced, so that it is not read any more, and fetched again from
-//! another member.
+//! Repairs damaged sealed files. A damaged file is fenced, and [rebuilt](crate::rebuilder) with the blocks of other
+//! members.
 //!
-//! Members with the same number of seals have the same contents, even if they merged different files. So a member with
-//! a damaged file replaces its list of files by that of a member with the same number of seals. If apply meets the
-//! damage, the member cannot continue without the file and ends. Before the next start of Raft it repairs the file.
-//! Then it may also install a newer checkpoint, because no engine runs yet that would have to match it.
+//! These may have merged the file, or run a release that sends only whole files. But members with the same number of
+//! seals have the same contents. So the member then replaces its list of files by that of such a member.
+//!
+//! If apply meets the damage, the member cannot continue without the file and ends. Before the next start of Raft it
+//! repairs the file. Then it may also install a newer checkpoint, because no engine runs yet that would have to match it.
 //!
 //! A seal writes the overlay, the part of the state in memory, to immutable files.
 
@@ -24,6 +25,7 @@ use tokio::time::Instant;
 
 use super::fetcher::{FetchError, Fetcher, SourceMember};
 use super::network::client;
+use super::rebuilder::Rebuilder;
 use super::snapshot::{decode_membership, log_id};
 use super::state_machine::SharedEngine;
 use super::{RaftCore, engine_summary, snapshot, wire};
@@ -72,30 +74,7 @@ impl Repairer {
     ) {
         while !closed.is_closed() {
             if self.has_damaged_files() {
-                tracing::error!(files = ?self.damaged_files(), "files are damaged; fetching them from another member");
-            }
-            let mut interruptions = 0;
-            while self.has_damaged_files() && !closed.is_closed() {
-                let sources =
-                    self.other_members(raft.metrics().borrow_watched().membership_config.nodes());
-                for source in sources {
-                    match self
-                        .replace_from(&source, Phase::Running(&engine), &mut interruptions)
-                        .await
-                    {
-                        Ok(true) => {
-                            self.read_removals(&engine).await;
-                            break;
-                        }
-                        Ok(false) => {}
-                        Err(error) => self.log_failed_attempt(&source, &error),
-                    }
-                }
-                if self.has_damaged_files() {
-                    tokio::time::sleep(limits::REPAIR_RETRY_DELAY).await;
-                } else {
-                    tracing::info!("the damaged files are repaired");
-                }
+                self.repair_while_running(&raft, &engine, &closed).await;
             }
             // After a start, after a repair, and when files with removals can be read again.
             self.read_removals(&engine).await;
@@ -108,6 +87,26 @@ impl Repairer {
         self.replace_before_start(log).await?;
         let Some(checkpoint) = self.fetcher.store.checkpoint() else { return Ok(()) };
         log.align_with(log_id(checkpoint.applied)).await.map_err(RepairError::Log)
+    }
+
+    async fn repair_while_running(
+        &self,
+        raft: &RaftCore,
+        engine: &SharedEngine,
+        closed: &watch::Sender<Option<String>>,
+    ) {
+        tracing::error!(files = ?self.damaged_files(), "files are damaged; repairing them from other members");
+        let mut rebuilder = Rebuilder::new(self.fetcher.clone(), Some(Arc::clone(engine)));
+        let mut interruptions = 0;
+        while !closed.is_closed() {
+            let sources =
+                self.other_members(raft.metrics().borrow_watched().membership_config.nodes());
+            let phase = Phase::Running(engine);
+            if self.try_repair(&mut rebuilder, &sources, phase, &mut interruptions).await {
+                return;
+            }
+            tokio::time::sleep(limits::REPAIR_RETRY_DELAY).await;
+        }
     }
 
     /// Stops after [`limits::REPAIR_BEFORE_START_MAX`], because another member may need this one to start. The damaged
@@ -128,7 +127,8 @@ impl Repairer {
             memberships.into_iter().flatten().flat_map(Membership::nodes).collect();
         let sources = self.other_members(nodes.into_iter());
         let give_up = Instant::now() + limits::REPAIR_BEFORE_START_MAX;
-        while self.has_damaged_files() {
+        let mut rebuilder = Rebuilder::new(self.fetcher.clone(), None);
+        while !self.try_repair(&mut rebuilder, &sources, Phase::BeforeStart(log), &mut 0).await {
             if sources.is_empty() || Instant::now() >= give_up {
                 let files = self.damaged_files();
                 tracing::error!(
@@ -138,16 +138,35 @@ impl Repairer {
                 );
                 break;
             }
-            for source in &sources {
-                match self.replace_from(source, Phase::BeforeStart(log), &mut 0).await {
-                    Ok(true) => return Ok(()),
+            tokio::time::sleep(limits::REPAIR_RETRY_DELAY).await;
+        }
+        Ok(())
+    }
+
+    /// Rebuilds the damaged files, and otherwise takes those of another member. Returns whether no damage is left.
+    async fn try_repair(
+        &self,
+        rebuilder: &mut Rebuilder,
+        sources: &[SourceMember],
+        phase: Phase<'_>,
+        interruptions: &mut u32,
+    ) -> bool {
+        rebuilder.run_round(sources).await;
+        // Not the files that were fenced during the round: the next one rebuilds them at a lower cost.
+        if rebuilder.has_unfinished() {
+            for source in sources {
+                match self.replace_from(source, phase, interruptions).await {
+                    Ok(true) => break,
                     Ok(false) => {}
                     Err(error) => self.log_failed_attempt(source, &error),
                 }
             }
-            tokio::time::sleep(limits::REPAIR_RETRY_DELAY).await;
         }
-        Ok(())
+        let is_repaired = !self.has_damaged_files();
+        if is_repaired {
+            tracing::info!("the damaged files are repaired");
+        }
+        is_repaired
     }
 
     /// Reads from the files which streams have removed events, if that is still to be done. Until then reads of the

@@ -9,6 +9,7 @@ use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_engine::storage::{FileMeta, Store, StoreError};
 use reckon_log::types::Vote;
+use reckon_member::node::Node;
 use reckon_raft::fetcher::SourceMember;
 use reckon_raft::installer::InstallError;
 use reckon_raft::offers::Offers;
@@ -152,6 +153,28 @@ async fn fetch_sealed(member: &Member, request: v1::FetchFileRequest) -> Result<
         }
     });
     Ok(chunks.boxed())
+}
+
+/// Returns a range of a sealed file, also of a damaged one.
+pub async fn read_blocks(
+    node: &Node,
+    request: v1::ReadBlocksRequest,
+) -> Result<v1::ReadBlocksResponse, Status> {
+    let v1::ReadBlocksRequest { name, offset, bytes, .. } = request;
+    let maximum = limits::REBUILD_REQUEST_BYTES_MAX;
+    if bytes > maximum {
+        let message = format!("bytes is {bytes}, must be at most {maximum}");
+        return Err(Reason::InvalidArgument.status(message, [("field", "bytes")]));
+    }
+    let store = node.store().clone();
+    let wanted = name.clone();
+    let reading = move || store.read_unchecked(&wanted, offset..offset.saturating_add(bytes));
+    match node.environment().offload.run(reading).await {
+        Some(chunk) => Ok(v1::ReadBlocksResponse { chunk }),
+        None => {
+            Err(Reason::NotReady.status(format!("this member has no {name}"), [("file", name)]))
+        }
+    }
 }
 
 fn damaged(store: &Store, file: &FileMeta) -> Status {

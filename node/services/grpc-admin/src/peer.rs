@@ -14,7 +14,7 @@ use reckon_api::{Reason, v1};
 use reckon_backup::Repository;
 use reckon_engine::engine::Incarnation;
 use reckon_engine::engine::keys::KeyCommand;
-use reckon_engine::storage::EntryMark;
+use reckon_engine::storage::{EntryMark, Identity};
 use reckon_log::types::{TypeConfig, Vote};
 use reckon_member::incarnation::{self, Declared};
 use reckon_member::keys;
@@ -47,7 +47,32 @@ impl PeerService {
     }
 
     fn member(&self) -> Result<Arc<Member>, Status> {
+        self.check_open()?;
         self.node.require_member().or_status()
+    }
+
+    /// Until its node is open, the service would answer as a node without a store.
+    fn check_open(&self) -> Result<(), Status> {
+        if self.node.is_open() {
+            return Ok(());
+        }
+        Err(Reason::NotReady.plain("this node is repairing damaged files before its start"))
+    }
+
+    /// Checks a call that a member also answers before its start. It knows no membership then.
+    fn check_addressed<T>(
+        &self,
+        request: &Request<T>,
+        envelope: Option<&v1::Envelope>,
+    ) -> Result<(), Status> {
+        if self.node.is_open() {
+            return self.addressed_member(request, envelope).map(drop);
+        }
+        let store = self.node.store();
+        match store.identity() {
+            Some(own) if store.member_fence().is_none() => check_receiver(&own, envelope).map(drop),
+            _ => self.check_open(),
+        }
     }
 
     /// Reads the newest event like a stale read: through the engine, and from a file if the event is sealed.
@@ -108,9 +133,28 @@ fn check_envelope(
     secured: Option<&Connection>,
     envelope: Option<&v1::Envelope>,
 ) -> Result<(), Status> {
+    let envelope = check_receiver(member.identity(), envelope)?;
+    if let Some(connection) = secured {
+        check_sender(node, member, connection, envelope.from_node_id)?;
+    }
+    member.abstention().record_call();
+    if !member.abstention().is_active()
+        && let Some(found) =
+            stale_volume::detect_stale_receiver(envelope, member.store(), member.log())
+    {
+        node.fence_for_stale_volume(found);
+        return Err(Reason::Fenced.plain(found.to_string()));
+    }
+    Ok(())
+}
+
+/// Refuses a call that is not for the member with this identity.
+fn check_receiver<'a>(
+    own: &Identity,
+    envelope: Option<&'a v1::Envelope>,
+) -> Result<&'a v1::Envelope, Status> {
     let envelope =
         envelope.ok_or_else(|| Reason::UnknownMember.plain("the peer call has no envelope"))?;
-    let own = member.identity();
     let mismatch = |field: &str, got: String, own: String, reason: Reason| {
         let message = format!("a peer call has {field} {got}, but this member has {own}");
         Err(reason.status(message, [("field", field.to_owned()), ("value", got), ("own", own)]))
@@ -133,18 +177,7 @@ fn check_envelope(
         let (got, own) = (envelope.from_node_id.to_string(), own.node_id.to_string());
         return mismatch("from_node_id", got, own, Reason::UnknownMember);
     }
-    if let Some(connection) = secured {
-        check_sender(node, member, connection, envelope.from_node_id)?;
-    }
-    member.abstention().record_call();
-    if !member.abstention().is_active()
-        && let Some(found) =
-            stale_volume::detect_stale_receiver(envelope, member.store(), member.log())
-    {
-        node.fence_for_stale_volume(found);
-        return Err(Reason::Fenced.plain(found.to_string()));
-    }
-    Ok(())
+    Ok(envelope)
 }
 
 /// Refuses a sender whose certificate is not valid for its host in the membership. Accepts an unknown sender, because
@@ -452,6 +485,7 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         request: Request<v1::ProbeRequest>,
     ) -> Result<Response<v1::ProbeResponse>, Status> {
+        self.check_open()?;
         if request.get_ref().store {
             self.read_newest_event().await?;
         }
@@ -467,6 +501,7 @@ impl v1::peer_server::Peer for PeerService {
         &self,
         _request: Request<v1::StatusRequest>,
     ) -> Result<Response<v1::StatusResponse>, Status> {
+        self.check_open()?;
         Ok(Response::new(self.node.brief_status()))
     }
 
@@ -494,6 +529,14 @@ impl v1::peer_server::Peer for PeerService {
         let member = self.addressed_member(&request, request.get_ref().envelope.as_ref())?;
         let request = request.into_inner();
         checkpoints::fetch(&member, request).await.map(Response::new)
+    }
+
+    async fn read_blocks(
+        &self,
+        request: Request<v1::ReadBlocksRequest>,
+    ) -> Result<Response<v1::ReadBlocksResponse>, Status> {
+        self.check_addressed(&request, request.get_ref().envelope.as_ref())?;
+        checkpoints::read_blocks(&self.node, request.into_inner()).await.map(Response::new)
     }
 
     async fn get_checkpoint(

@@ -424,3 +424,26 @@ async fn standby_survives_kills_gaps_and_damage() {
     assert!(reckon(node, &PROMOTE).contains("nothing is lost"));
     assert!(read_everything(node).await.expect("a read") == events);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn standby_replaces_unread_damage() {
+    let folder = BackupFolder::new();
+    let url = folder.url();
+    let mut source = prepare(1, &url);
+    start(&mut source).await;
+    let old = &source.nodes[0];
+    let end = append_and_upload(old, "kept").await;
+    let mut standby = prepare(1, "");
+    standby.nodes[0].set(crate::scrub::FREQUENT_SCRUBS);
+    let standby = start_following(standby, (&url, None), "successor").await;
+    let node = &standby.nodes[0];
+    followed(node, end).await;
+
+    let file = sorted_entries(&node.data.join("records")).pop().expect("a record file");
+    crate::scrub::flip(&file, 20);
+    crate::scrub::wait_until_repaired(node).await;
+    followed(node, end).await;
+    let events = read_everything(old).await.expect("a read");
+    assert!(reckon(node, &PROMOTE).contains("nothing is lost"));
+    assert!(read_everything(node).await.expect("a read") == events);
+}

@@ -4,6 +4,7 @@
 //! this command.
 
 mod agreement;
+mod scrub;
 mod security;
 
 use std::time::Duration;
@@ -15,6 +16,7 @@ use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 
 use self::agreement::{Agreement, print_agreement, read_agreement};
+use self::scrub::{PrintedScrub, describe_last_pass, describe_problems};
 use self::security::{PrintedSecurity, print_security};
 use crate::commands::backup::{PrintedContinuous, PrintedStandby};
 use crate::failure::Failure;
@@ -170,6 +172,8 @@ struct PrintedNode<'a> {
     sealed_position: u64,
     digest: &'a str,
     fenced_files: &'a [String],
+    #[serde(skip_serializing_if = "Option::is_none")]
+    scrub: Option<PrintedScrub>,
     feature_level: u32,
     feature_level_max: u32,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -221,6 +225,7 @@ impl<'a> From<&'a v1::StatusResponse> for PrintedNode<'a> {
             sealed_position: status.sealed_position,
             digest: &status.digest,
             fenced_files: &status.fenced_files,
+            scrub: status.scrub.map(PrintedScrub::from),
             feature_level: store_level(status),
             feature_level_max: newest_supported_level(status),
             security: status.security.as_ref().map(PrintedSecurity::from),
@@ -292,6 +297,7 @@ fn print_status(
             yes_or_no(status.ready),
             status.version.clone(),
             id_or_dash(store_level(status).into()),
+            describe_last_pass(status.scrub),
         ])
     });
     let rows: Vec<_> = rows.collect();
@@ -310,15 +316,19 @@ fn print_status(
                 "READY",
                 "VERSION",
                 "LEVEL",
+                "SCRUBBED",
             ],
             &["NODE", "TERM", "LEADER", "COMMITTED", "APPLIED", "EVENTS", "STREAMS", "LEVEL"],
             rows,
         )?;
     }
     print_security(answers, output)?;
-    for (_, answer) in answers {
-        if let Err(error) = answer {
-            output.line(&error.to_string())?;
+    for (endpoint, answer) in answers {
+        match answer {
+            Ok(status) => {
+                describe_problems(endpoint, status).try_for_each(|it| output.line(&it))?;
+            }
+            Err(error) => output.line(&error.to_string())?,
         }
     }
     for node in nodes(answers) {
@@ -387,6 +397,11 @@ mod tests {
             version: "0.2.0".to_owned(),
             feature_level: 2,
             feature_level_max: 2,
+            scrub: Some(v1::ScrubStatus {
+                completed_us: 1,
+                age_ms: 7_300_000,
+                ..Default::default()
+            }),
             ..Default::default()
         };
         let gone = Error::Unreachable {
@@ -402,8 +417,8 @@ mod tests {
         print_status(&answers(), &Agreement::default(), &mut output).unwrap();
         assert_eq!(
             written.text(),
-            "ENDPOINT  NODE  ROLE    TERM  LEADER  COMMITTED  APPLIED  EVENTS  STREAMS  READY  VERSION  LEVEL\n\
-             a:7430       1  leader     4       1         12       12       9        2  yes    0.2.0        2\n\
+            "ENDPOINT  NODE  ROLE    TERM  LEADER  COMMITTED  APPLIED  EVENTS  STREAMS  READY  VERSION  LEVEL  SCRUBBED\n\
+             a:7430       1  leader     4       1         12       12       9        2  yes    0.2.0        2  2h ago\n\
              b:7430 is not reachable: connection refused\n"
         );
     }
@@ -497,6 +512,7 @@ mod tests {
         let object: serde_json::Value = serde_json::from_str(&written.text()).unwrap();
         assert_eq!(object["endpoints"][0]["role"], "leader");
         assert_eq!(object["endpoints"][0]["feature_level"], 2);
+        assert_eq!(object["endpoints"][0]["scrub"]["age_ms"], 7_300_000);
         assert_eq!(object["endpoints"][1]["endpoint"], "b:7430");
         assert!(object["endpoints"][1]["error"].as_str().unwrap().contains("refused"));
         assert_eq!(object["consistency"]["result"], "degraded");

@@ -19,7 +19,7 @@ use super::view::View;
 use super::{Changes, Shared, Store, StoreError};
 
 impl Store {
-    /// Fences a damaged file of the state: it is not merged and not sent until it is replaced. It can still
+    /// Fences a damaged file of the state: it is not merged and not sent whole until it is replaced. It can still
     /// be read, since every block has its own checksum. Returns whether the file is part of the state.
     pub fn fence(&self, name: &str) -> bool {
         self.fence_unchanged(&self.shared.changes.lock(), name)
@@ -76,6 +76,18 @@ impl Store {
         self.shared.fenced.lock().values().cloned().collect()
     }
 
+    /// The sorted names of the fenced files, and of the reported ones that are not fenced yet. Does not wait for the disk.
+    pub fn damaged_files(&self) -> Vec<String> {
+        let mut names = self.shared.files.reports().list();
+        if !names.is_empty() {
+            let now = self.checkpoint();
+            let parts = Parts::of(now.as_deref());
+            names.retain(|name| parts.named(name).is_some());
+        }
+        names.extend(self.shared.fenced.lock().keys().cloned());
+        names.into_iter().collect()
+    }
+
     /// Replaces the list of files by that of a peer whose checkpoint has the same contents: the peer may have
     /// merged a file that is damaged here. All its files must be received, or part of the state and intact.
     /// The result of `lock` is held while readers get the new state, and then returned.
@@ -128,6 +140,13 @@ impl Shared {
         self.fenced.lock().contains_key(name)
     }
 
+    /// Lifts the fence of a file that was replaced. Returns whether it had one.
+    pub(super) fn lift_fence(&self, _no_change: &Changes, name: &str) -> bool {
+        let was_fenced = self.fenced.lock().remove(name).is_some();
+        self.repairs.fetch_add(was_fenced.into(), Ordering::Relaxed);
+        was_fenced
+    }
+
     /// Finishes the replacement of files after a commit: `received` files are not fenced any more, and the
     /// readers in `before` with the same names are retired.
     pub(super) fn finish_received(
@@ -141,7 +160,8 @@ impl Shared {
         }
         for name in received {
             changes.staged.remove(name);
-            if self.fenced.lock().remove(name).is_some() {
+            // Apply may have set the new file aside, because it still read the old one.
+            if self.lift_fence(changes, name) && self.volume.open(name).is_ok() {
                 // The next start removes a file that cannot be removed here.
                 let _ = self.volume.remove(&names::damaged_path(name));
             }

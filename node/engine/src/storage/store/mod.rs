@@ -13,14 +13,17 @@ mod error;
 mod fence;
 mod file_check;
 mod key_runs;
+mod local_copy;
 mod merge;
 mod obsolete;
 mod output;
 mod parts;
 mod present;
+mod rebuild;
 mod received;
 mod received_merge;
 mod reclaim;
+mod scrub;
 mod seal;
 mod staging;
 mod standby;
@@ -45,6 +48,7 @@ use super::guard::{GuardedVolume, Poison};
 use super::identity::{Identity, Origin};
 use super::names::{DAMAGED_FOLDER, RECORDS_FOLDER, RUNS_FOLDER, STAGING_FOLDER};
 use super::recovery::Recovery;
+use super::scrub_record::ScrubRecord;
 use super::sealed::Sealed;
 use super::table::retain_saved_checksums;
 use super::terms::EntryMark;
@@ -57,7 +61,9 @@ pub use key_runs::KeyEntries;
 pub use merge::{Interruption, MergePlan};
 use obsolete::Obsolete;
 pub use obsolete::Pin;
+pub use rebuild::{Rebuild, RebuildStep, Rebuilt};
 pub use reclaim::{Reclaimed, RemovedPart, RemovedPartOf, Share};
+pub use scrub::{ScrubPass, ScrubStep};
 pub use seal::SealInput;
 pub use staging::{SealedFile, Staged};
 use view::View;
@@ -103,6 +109,9 @@ struct Shared {
     /// Damaged files of the state. They change only under the lock of `changes`. That lock is also held while files are
     /// removed, and a status must not wait for the disk.
     fenced: Mutex<BTreeMap<String, FileMeta>>,
+    /// The number of files that have left `fenced`. It changes only under the lock of `changes`.
+    repairs: AtomicU64,
+    scrub_record: Mutex<ScrubRecord>,
     recent_files: Mutex<RecentFiles>,
     /// Allows one seal at a time.
     sealing: Mutex<()>,
@@ -130,8 +139,8 @@ struct Changes {
 impl Store {
     /// Opens the store on a volume that this process has locked. A volume without an id gets the one that
     /// `new_volume_id` returns. Files from an interrupted change are removed. A damaged catalogue is an
-    /// error. Missing and short files are fenced, and recent ones that cannot be identified. Other damage is reported
-    /// when it is read.
+    /// error. Missing and short files are fenced, recent ones that cannot be identified, and those that the scrubber
+    /// has recorded as damaged. Other damage is reported when it is read.
     pub fn open(
         volume: Arc<dyn Volume>,
         options: &Options,
@@ -191,7 +200,9 @@ impl Store {
         let checkpoint = catalogue.checkpoint();
         let view = View::new(&files, checkpoint.clone(), None, &BTreeSet::new());
         view.sealed.identify_recent_files();
-        let reported = files.reports().take();
+        let scrub_record = ScrubRecord::load(&volume).unwrap_or_default();
+        let mut reported = files.reports().take();
+        reported.extend(scrub_record.damaged_files.iter().cloned());
         let mut missing: BTreeMap<String, FileMeta> = checkpoint
             .iter()
             .flat_map(|checkpoint| checkpoint.files())
@@ -224,6 +235,8 @@ impl Store {
             committing: Mutex::default(),
             changes: Mutex::new(Changes { inherited, ..Changes::default() }),
             fenced: Mutex::new(missing),
+            repairs: AtomicU64::new(0),
+            scrub_record: Mutex::new(scrub_record),
             recent_files: Mutex::default(),
             sealing: Mutex::default(),
             rewriting: RwLock::default(),

@@ -109,7 +109,7 @@ impl Shared {
             if parts.named(obsolete.path()).is_none() {
                 let file = parts_before.named(obsolete.path());
                 obsolete.bytes = file.map_or(0, |file| file.bytes);
-                self.fenced.lock().remove(obsolete.path());
+                self.lift_fence(changes, obsolete.path());
                 changes.obsolete.push(obsolete);
             }
         }

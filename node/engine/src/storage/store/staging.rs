@@ -77,7 +77,7 @@ impl Staged {
             return Err(StoreError::Contents { file: self.meta.name });
         }
         volume.sync_folder(STAGING_FOLDER).map_err(StoreError::io(STAGING_FOLDER))?;
-        check_received_run(&self.shared.files, &self.meta);
+        check_received_run(&self.shared.files, &self.meta, self.path);
         self.shared.changes.lock().staged.insert(self.meta.name);
         Ok(())
     }

@@ -58,13 +58,13 @@ pub(super) struct End {
     pub needed_digest: Option<[u8; 8]>,
 }
 
-/// Saves the checksums of a staged file, if it is a large run of an older release. Otherwise apply would wait for them.
-pub(in super::super) fn check_received_run(files: &Files, file: &FileMeta) {
+/// Saves the checksums of a file that was received at `path`, if it is a large run of an older release. Otherwise apply
+/// would wait for them.
+pub(in super::super) fn check_received_run(files: &Files, file: &FileMeta, path: String) {
     let label = Label::of(&file.name);
     if label.stamp.is_some() || names::folder_of(&file.name) != RUNS_FOLDER {
         return;
     }
-    let path = names::staged_path(&file.name);
     let table = TableFile::with_label(files, path, label, Kind::Run, file.bytes);
     if table.is_large_run() {
         // The first use repeats a check that has failed.

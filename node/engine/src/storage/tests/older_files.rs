@@ -42,6 +42,23 @@ fn make_older(disk: &FaultyVolume, name: &str) -> String {
     older
 }
 
+#[test]
+fn pieces_of_an_older_file_cover_it() {
+    let disk = FaultyVolume::default();
+    let name = make_older(&disk, &write_noise(&disk, 1, 30, 5_000));
+    let contents = bytes::Bytes::from(disk.contents(&name));
+    let file = FileMeta { name, bytes: contents.len() as u64, digest: [0; 32] };
+    let mut pending = vec![crate::storage::table::Piece::FOOTER];
+    let mut covered = 0;
+    while let Some(piece) = pending.pop() {
+        let range = piece.range(&file);
+        let stored = contents.slice(range.start as usize..range.end as usize);
+        covered += stored.len();
+        pending.extend(piece.check(&file, &stored).unwrap());
+    }
+    assert_eq!(covered, contents.len());
+}
+
 fn checksums_path(run: &str) -> String {
     names::checksums_path(names::Label::of(run).digest.unwrap())
 }

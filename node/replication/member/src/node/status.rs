@@ -65,6 +65,10 @@ impl Node {
                 None => stall.map(Into::into),
             };
         }
+        if status.node_id != 0 || status.standby.is_some() {
+            status.fenced_files = self.store().damaged_files();
+            status.scrub = Some(self.scrub_status());
+        }
         if let Some(fenced_member) = self.fenced_member() {
             describe_fenced(&fenced_member, &mut status);
         }
@@ -149,7 +153,7 @@ fn describe_fenced(fenced_member: &FencedMember, status: &mut v1::StatusResponse
     });
 }
 
-/// Adds the sealed state: checkpoint, recent seals and damaged files.
+/// Adds the sealed state: checkpoint and recent seals.
 fn describe_sealed(member: &Member, status: &mut v1::StatusResponse) {
     if let Some(checkpoint) = member.store().checkpoint() {
         status.seal = checkpoint.seal;
@@ -162,7 +166,6 @@ fn describe_sealed(member: &Member, status: &mut v1::StatusResponse) {
         digest: hexadecimal(&digest),
     });
     status.seals = seals.collect();
-    status.fenced_files = member.store().fenced().into_iter().map(|file| file.name).collect();
 }
 
 fn hexadecimal(bytes: &[u8]) -> String {

@@ -184,12 +184,24 @@ pub const DIGEST_CHECK_PAUSE: Duration = Duration::from_millis(100);
 pub const REPAIR_LOOK_INTERVAL: Duration = Duration::from_millis(500);
 /// Time between two attempts to repair a damaged file.
 pub const REPAIR_RETRY_DELAY: Duration = Duration::from_secs(1);
+/// A rebuild that has failed may have copied its whole file. So that time doubles with each failure, up to this one.
+pub const REBUILD_RETRY_DELAY_MAX: Duration = Duration::from_mins(10);
 /// Attempts to repair the same damage that interrupt a merge. Later ones wait for it: otherwise a repair that cannot
 /// succeed would prevent all long merges.
 pub const REPAIR_INTERRUPTIONS_MAX: u32 = 10;
-/// Time that a starting member tries to repair damaged files before it starts Raft without them. The limit
-/// prevents a deadlock with another member that waits for this one to repair its own files.
+/// Time that a starting member tries to repair damaged files before it starts Raft without them. The other members
+/// may need its vote or its checkpoint, and may lack the blocks too.
 pub const REPAIR_BEFORE_START_MAX: Duration = Duration::from_secs(20);
+/// Time from the start of a node to the first read of its scrubber.
+pub const SCRUB_START_DELAY: Duration = Duration::from_secs(1);
+/// The lowest rate of the scrubber, so that a small store is read soon. It takes less than 1 % of a processor.
+pub const SCRUB_BYTES_PER_SECOND_MIN: u64 = 2 << 20;
+/// A smaller read of the scrubber counts as so many bytes, because it costs the disk about as much.
+pub const SCRUB_COUNTED_BYTES_MIN: usize = 16 << 10;
+/// Time between two saves of the scrubber's cursor.
+pub const SCRUB_SAVE_INTERVAL: Duration = Duration::from_secs(5);
+/// How often an idle scrubber records the damage that other tasks have found. A failed read is repeated after this time.
+pub const SCRUB_LOOK_INTERVAL: Duration = Duration::from_secs(1);
 /// Groups whose blocks are read ahead after a group needed blocks that were not in memory.
 pub const PREFETCHED_GROUPS: u64 = 16;
 /// Blocks are read ahead if a group had at most this many commands for each missing block. This estimates how
@@ -223,6 +235,7 @@ pub const CHECKPOINT_KEPT: Duration = Duration::from_secs(10);
 
 const _: () = {
     assert!(FETCH_CHUNK_BYTES < PEER_MESSAGE_BYTES_MAX as u64);
+    assert!(super::REBUILD_REQUEST_BYTES_MAX < PEER_MESSAGE_BYTES_MAX as u64);
 };
 
 // ---- Read replicas ----

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use prometheus::{Histogram, Registry};
+use reckon_api::v1;
 
 use super::Gauge64;
 use super::definition::Definition;
@@ -29,10 +30,38 @@ const CACHE_BYTES: Definition = Definition::gauge(
     &[],
     "Memory of the cache for blocks of sealed files, in bytes",
 );
+const DAMAGED_FILES: Definition = Definition::gauge(
+    "reckon_damaged_files",
+    &[],
+    "Sealed files that are damaged and not repaired yet",
+);
+const LAST_DAMAGE: Definition = Definition::gauge(
+    "reckon_last_damage_timestamp_seconds",
+    &[],
+    "When a damaged file was last found or repaired on this volume, in seconds since 1970-01-01 UTC; 0: never",
+);
+const SCRUB_AGE: Definition = Definition::gauge(
+    "reckon_scrub_age_seconds",
+    &[],
+    "Time since the scrubber last completed a pass over all sealed files, or else since its first pass began",
+);
+const SCRUB_INTERVAL: Definition = Definition::gauge(
+    "reckon_scrub_interval_seconds",
+    &[],
+    "Time within which the scrubber should read each sealed file",
+);
 
 /// These metrics in the order of the reference.
-pub(super) const ALL: [&Definition; 4] =
-    [&SEAL_DURATION, &MERGE_DURATION, &SEALED_BYTES, &CACHE_BYTES];
+pub(super) const ALL: [&Definition; 8] = [
+    &SEAL_DURATION,
+    &MERGE_DURATION,
+    &SEALED_BYTES,
+    &CACHE_BYTES,
+    &DAMAGED_FILES,
+    &LAST_DAMAGE,
+    &SCRUB_AGE,
+    &SCRUB_INTERVAL,
+];
 
 /// Metrics of the sealed files. Cheap to clone; clones share the same metrics.
 #[derive(Debug, Clone)]
@@ -41,6 +70,10 @@ pub struct StorageMetrics {
     merges: Histogram,
     sealed_bytes: Gauge64,
     cache_bytes: Gauge64,
+    damaged_files: Gauge64,
+    last_damage: Gauge64,
+    scrub_age: Gauge64,
+    scrub_interval: Gauge64,
 }
 
 /// Metrics that no scrape shows.
@@ -57,6 +90,10 @@ impl StorageMetrics {
             merges: MERGE_DURATION.register(registry),
             sealed_bytes: SEALED_BYTES.register(registry),
             cache_bytes: CACHE_BYTES.register(registry),
+            damaged_files: DAMAGED_FILES.register(registry),
+            last_damage: LAST_DAMAGE.register(registry),
+            scrub_age: SCRUB_AGE.register(registry),
+            scrub_interval: SCRUB_INTERVAL.register(registry),
         }
     }
 
@@ -71,5 +108,12 @@ impl StorageMetrics {
     pub fn set_bytes(&self, sealed: u64, cache: u64) {
         self.sealed_bytes.set(sealed);
         self.cache_bytes.set(cache);
+    }
+
+    pub fn set_scrub(&self, scrub: &v1::ScrubStatus, damaged_files: usize) {
+        self.damaged_files.set(damaged_files as u64);
+        self.last_damage.set(scrub.damage_us / 1_000_000);
+        self.scrub_age.set(scrub.age_ms / 1_000);
+        self.scrub_interval.set(scrub.interval_ms / 1_000);
     }
 }
