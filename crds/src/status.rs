@@ -34,6 +34,8 @@ pub mod condition {
     pub const QUORUM: &str = "Quorum";
     /// The members agree with each other, by the leader's last checks.
     pub const CONSISTENT: &str = "Consistent";
+    /// No node has a damaged file. `Ready` does not depend on this condition.
+    pub const FILES_INTACT: &str = "FilesIntact";
     /// The volumes have the wanted size and enough free space.
     pub const STORAGE_READY: &str = "StorageReady";
     /// The feature level is the newest one that all members support. `Ready` does not depend on this condition.
@@ -336,6 +338,11 @@ pub struct MemberStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "schema::time")]
     pub away_since: Option<Time>,
+    /// When the member last completed a scrub, which reads all its files to find damage. Absent if it has completed
+    /// none, or did not answer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(schema_with = "schema::time")]
+    pub scrubbed_at: Option<Time>,
 }
 
 /// The Raft role of a member.

@@ -89,6 +89,30 @@ groups:
         annotations:
           summary: 'The volume of node {{ $labels.pod }} is {{ $value | humanizePercentage }} full'
           runbook: 'The whole store refuses appends shortly before this volume is full. Increase `spec.storage.size` or `spec.storage.autoGrow.maxSize`. If the volumes do not grow, the condition `StorageReady` gives the reason. Truncating or deleting streams also frees space.'
+      - alert: ReckonFilesDamaged
+        expr: 'reckon_damaged_files > 0'
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'Node {{ $labels.pod }} has {{ $value }} damaged files that are not repaired'
+          runbook: 'Reads of the damaged blocks fail on this node. `reckon status` names the files. Start all other members, and check that the volume has free space for a copy of the file. If no member has the blocks, put an intact copy of the file back, or restore a backup. Keep all volumes until then.'
+      - alert: ReckonDamageFound
+        expr: 'time() - (reckon_last_damage_timestamp_seconds > 0) < 86400'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.pod }} has found or repaired a damaged file within a day'
+          runbook: 'The node repairs the file from other members by itself. But its disk has changed or lost data, and may be failing. Check the disk and the kernel log of the machine. If the alert returns, move the member to another volume.'
+      - alert: ReckonScrubOverdue
+        expr: 'reckon_scrub_age_seconds > reckon_scrub_interval_seconds'
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: 'Node {{ $labels.pod }} has not read all its files for {{ $value | humanizeDuration }}'
+          runbook: 'Damage on this volume may be unnoticed. `reckon status` shows the progress of the running pass. After a long stop of the node, wait for that pass. Otherwise the disk is too slow for `storage.scrub_interval_ms`, or reads of it hang.'
       - alert: ReckonTaskFails
         expr: 'increase(reckon_task_restarts_total[15m]) > 0'
         for: 0m

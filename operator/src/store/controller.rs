@@ -26,13 +26,14 @@ use crate::reconcile::{
 use crate::unreadable;
 
 /// The conditions by which metrics count stores.
-const COUNTED_CONDITIONS: [&str; 15] = [
+const COUNTED_CONDITIONS: [&str; 16] = [
     condition::READY,
     condition::RECONCILING,
     condition::STALLED,
     condition::INITIALISED,
     condition::QUORUM,
     condition::CONSISTENT,
+    condition::FILES_INTACT,
     condition::STORAGE_READY,
     condition::FEATURE_LEVEL_RAISED,
     condition::BACKED_UP,

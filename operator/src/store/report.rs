@@ -22,8 +22,8 @@ use crate::store::act;
 use crate::store::context::Context;
 use crate::store::observe::Observation;
 use crate::store::plan::{
-    Action, ClaimView, Member, Observed, Outcome, Plan, event_time, reason, record_moves,
-    standby_status, whole_seconds,
+    Action, ClaimView, Member, Observed, Outcome, Plan, assess_files, event_time, reason,
+    record_moves, standby_status, whole_seconds,
 };
 use crate::store::resources::{quantity, selector_text, wanted_size};
 use crate::store::security;
@@ -263,6 +263,7 @@ pub(crate) fn members(observed: &Observed) -> Vec<MemberStatus> {
                 kubernetes_node: pod.and_then(|pod| pod.machine.clone()),
                 version: node.map(|node| node.version.clone()).filter(|text| !text.is_empty()),
                 away_since: away_since(member),
+                scrubbed_at: node.and_then(|node| event_time(node.files.scrubbed_us)),
             }
         })
         .collect();
@@ -285,6 +286,7 @@ fn read_replica_members(observed: &Observed) -> Vec<MemberStatus> {
             kubernetes_node: pod.and_then(|pod| pod.machine.clone()),
             version: pod.and_then(|pod| Some(pod.node.as_ref()?.version.clone())),
             away_since: None,
+            scrubbed_at: pod.and_then(|pod| event_time(pod.node.as_ref()?.files.scrubbed_us)),
         }
     };
     membership.read_replicas.iter().map(describe).collect()
@@ -298,7 +300,6 @@ fn conditions(
     failure: Option<&act::Error>,
     generation: Option<i64>,
 ) -> Vec<Condition> {
-    let (storage, level) = (&plan.storage, &plan.level);
     let verdict = origin::judge(observed, latches, &plan.verdict);
     let (why, message) = match failure {
         Some(failure) => (failure.reason(), failure.to_string()),
@@ -360,32 +361,26 @@ fn conditions(
         (condition::INITIALISED, initialised, initialised_why, initialised_message.as_str()),
         (condition::QUORUM, quorum, quorum_why, quorum_message),
         (condition::CONSISTENT, consistent, consistent_why, consistent_message),
-        (
-            condition::STORAGE_READY,
-            storage.status.map_or("Unknown", text),
-            storage.reason,
-            storage.message.as_str(),
-        ),
-        (
-            condition::FEATURE_LEVEL_RAISED,
-            level.status.map_or("Unknown", text),
-            level.reason,
-            level.message.as_str(),
-        ),
+    ];
+    let files = assess_files(observed);
+    let findings = [
+        (condition::FILES_INTACT, &files),
+        (condition::STORAGE_READY, &plan.storage),
+        (condition::FEATURE_LEVEL_RAISED, &plan.level),
     ];
     let backups = plan.backup.as_ref().map(|backups| (condition::BACKED_UP, &backups.finding));
     let retention = plan.retention.as_ref().map(|it| (condition::RETENTION_APPLIED, &it.finding));
     let archive = plan.archive.as_ref().map(|it| (condition::ARCHIVE_CONFIGURED, it));
     let replicas =
         plan.read_replicas.as_ref().map(|it| (condition::READ_REPLICAS_READY, &it.finding));
-    let optional =
-        [backups, retention, archive, replicas].into_iter().flatten().map(|(type_, finding)| {
-            let status = finding.status.map_or("Unknown", text);
-            (type_, status, finding.reason, finding.message.as_str())
-        });
+    let optional = [backups, retention, archive, replicas].into_iter().flatten();
+    let findings = findings.into_iter().chain(optional).map(|(type_, finding)| {
+        let status = finding.status.map_or("Unknown", text);
+        (type_, status, finding.reason, finding.message.as_str())
+    });
     let before = &latches.conditions;
     list.into_iter()
-        .chain(optional)
+        .chain(findings)
         .map(|(type_, status, reason, message)| Condition {
             observed_generation: generation,
             ..condition_since(before, observed.now, type_, status, reason, message)

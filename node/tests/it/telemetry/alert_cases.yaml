@@ -56,3 +56,20 @@ tests:
         eval_time: 8m
         exp_samples:
           - {labels: '{kind="EventStore"}', value: 1}
+  - interval: 1m
+    input_series:
+      - {series: 'reckon_damaged_files{store="repaired"}', values: 0 1 0+0x70}
+      - {series: 'reckon_damaged_files{store="damaged"}', values: 1+0x70}
+      - {series: 'reckon_last_damage_timestamp_seconds{store="intact"}', values: 0+0x70}
+      - {series: 'reckon_last_damage_timestamp_seconds{store="repaired"}', values: 0 60+0x70}
+      - {series: 'reckon_scrub_age_seconds{store="intact"}', values: 300000+60x70}
+      - {series: 'reckon_scrub_interval_seconds{store="intact"}', values: 604800+0x70}
+      - {series: 'reckon_scrub_age_seconds{store="overdue"}', values: 604801+60x70}
+      - {series: 'reckon_scrub_interval_seconds{store="overdue"}', values: 604800+0x70}
+    promql_expr_test:
+      - expr: count by (alertname, store) (ALERTS{alertname=~"ReckonFilesDamaged|ReckonDamageFound|ReckonScrubOverdue", alertstate="firing"})
+        eval_time: 65m
+        exp_samples:
+          - {labels: '{alertname="ReckonFilesDamaged", store="damaged"}', value: 1}
+          - {labels: '{alertname="ReckonDamageFound", store="repaired"}', value: 1}
+          - {labels: '{alertname="ReckonScrubOverdue", store="overdue"}', value: 1}

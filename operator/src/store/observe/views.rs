@@ -11,8 +11,8 @@ use reckon_crds::pods::NODE_CONTAINER;
 
 use super::{is_ready, retention};
 use crate::store::plan::{
-    AutoGrow, BackupWanted, Desired, DiskView, FenceView, GrowthStep, LogId, ManagementMode,
-    Member, Membership, NodeView, PodView, SetView, ordinal,
+    AutoGrow, BackupWanted, Desired, DiskView, FenceView, FilesView, GrowthStep, LogId,
+    ManagementMode, Member, Membership, NodeView, PodView, SetView, ordinal,
 };
 use crate::store::resources::{
     ClaimTemplate, FINALIZER, LABEL_ROLE, bytes, claims, had_store, pod, revision,
@@ -107,6 +107,7 @@ pub(super) fn node_view(status: &v1::StatusResponse) -> NodeView {
         format_version: status.format_version,
         disk: disk_view(status),
         data_bytes: DATA_PARTS.iter().filter_map(|part| status.bytes.get(*part)).sum(),
+        files: files_view(status),
         halt: None,
         continuous_backup: status.continuous_backup.clone(),
         standby: status.standby.clone(),
@@ -130,6 +131,16 @@ pub(super) fn with_end_of_whole_log(view: NodeView, whole: v1::HoldingsResponse)
         last_us: whole.last_us,
         whole_log: true,
         ..view
+    }
+}
+
+fn files_view(status: &v1::StatusResponse) -> FilesView {
+    let scrub = status.scrub.unwrap_or_default();
+    FilesView {
+        damaged: status.fenced_files.len(),
+        damage_us: scrub.damage_us,
+        scrubbed_us: scrub.completed_us,
+        is_scrub_overdue: scrub.is_overdue,
     }
 }
 

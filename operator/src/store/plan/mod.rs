@@ -13,6 +13,7 @@ mod backup;
 mod continuous_backup;
 mod deletion;
 mod duty;
+mod files;
 mod formation;
 mod hibernation;
 mod level;
@@ -43,6 +44,7 @@ pub use answers::Answers;
 pub use archive::ArchiveView;
 pub use backup::Backups;
 pub use duty::{Duty, Failures};
+pub use files::{FilesView, assess as assess_files};
 pub use moves::leaving::volumes as leaving_volumes;
 pub use moves::{give_up_lowered_size, grown_size, record as record_moves};
 pub use observed::{

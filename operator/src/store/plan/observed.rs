@@ -16,7 +16,7 @@ use reckon_crds::{
 };
 
 use super::membership::ACK_AGE_MS_MAX;
-use super::{ArchiveView, PendingClaim, ReplicasView, grown_size};
+use super::{ArchiveView, FilesView, PendingClaim, ReplicasView, grown_size};
 use crate::store::resources::bytes;
 
 /// The specification and the observed state of a store, at one moment.
@@ -383,6 +383,7 @@ pub struct NodeView {
     pub disk: Option<DiskView>,
     /// The size of its data, which another volume must hold.
     pub data_bytes: u64,
+    pub files: FilesView,
     /// Why a move must not delete its volume. It is examined only during a move.
     pub halt: Option<Halt>,
     /// Only a leader reports it.

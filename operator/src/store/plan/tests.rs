@@ -11,6 +11,7 @@ use crate::store::resources::quantity;
 
 mod backup;
 mod deletion;
+mod files;
 mod formation;
 mod hibernation;
 mod level;

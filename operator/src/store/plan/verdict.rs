@@ -170,6 +170,14 @@ pub mod reason {
     pub const LINK_FAILED: &str = "LinkFailed";
     /// The leader did not report its links.
     pub const LINKS_UNKNOWN: &str = "LinksUnknown";
+    /// No node has found damage recently. This reason and the next three belong to `FilesIntact`.
+    pub const NO_DAMAGE_FOUND: &str = "NoDamageFound";
+    /// A node has repaired damaged files within the last day.
+    pub const FILES_REPAIRED: &str = "FilesRepaired";
+    /// A node has damaged files that are not repaired yet.
+    pub const FILES_DAMAGED: &str = "FilesDamaged";
+    /// A node has not read all its files within its interval.
+    pub const SCRUB_OVERDUE: &str = "ScrubOverdue";
     /// The store is hibernated: it has no pods.
     pub const HIBERNATED: &str = "Hibernated";
     /// The pods of a store that hibernates are stopping.

@@ -193,6 +193,7 @@ pub(super) async fn announce_changes(
         status.conditions.iter().find(|one| one.type_ == name).cloned()
     };
     for type_ in [
+        condition::FILES_INTACT,
         condition::STORAGE_READY,
         condition::RETENTION_APPLIED,
         condition::LINKS_RUNNING,
@@ -228,6 +229,8 @@ async fn announce_reason(
         return;
     }
     let warnings = [
+        reason::FILES_DAMAGED,
+        reason::FILES_REPAIRED,
         reason::CLASS_MISSING,
         reason::NO_DEFAULT_CLASS,
         reason::NOT_PROVISIONED,

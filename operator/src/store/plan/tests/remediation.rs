@@ -48,6 +48,7 @@ fn leaderless(observed: &mut Observed, seconds: i64) {
         kubernetes_node: None,
         version: None,
         away_since: None,
+        scrubbed_at: None,
     });
     observed.status.members = known.collect();
     for pod in &mut observed.pods {
