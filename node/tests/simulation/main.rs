@@ -21,8 +21,8 @@
 //! - `histories` adds a continuous backup and a standby, and ends with a rollback of all volumes, in a tenth of the
 //!   seeds. `-- --only-histories` runs only those.
 //! - `checked_appends` and `read_model` are further clients in a tenth of the seeds: `-- --only-further-clients`.
-//! - `last_phase` has slowness, a rollback, a second copy of a voter or cyclic cuts, in a tenth of the seeds:
-//!   `-- --only-last-phase`.
+//! - `last_phase` has slowness, a rollback, a second copy of a voter, cyclic cuts, or damage to one file on all members,
+//!   in a tenth of the seeds: `-- --only-last-phase`.
 //! - `history` records the requests and their outcomes with the times of `clock`, and `checks` verifies them.
 
 mod arguments;

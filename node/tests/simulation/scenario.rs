@@ -125,6 +125,8 @@ impl Scenario {
         self.duration = Duration::ZERO;
         self.versions = false;
         self.disk_us = self.disk_us.min((2_000, 40_000));
+        // Its append would exceed the smallest limit.
+        self.small_memory &= !matches!(phase, LastPhase::DamageOnAllMembers);
         self.spares = usize::from(matches!(phase, LastPhase::SecondCopy | LastPhase::Slowness(_)));
         if !matches!(phase, LastPhase::Slowness(_)) {
             self.founders = 3;

@@ -1,6 +1,7 @@
 //! Faults with a fixed schedule. One of them follows the audit, because it leaves members down or fenced.
 
 mod cuts;
+mod damage;
 mod rollback;
 mod slowness;
 
@@ -28,15 +29,17 @@ pub enum LastPhase {
     Rollback,
     SecondCopy,
     CyclicCuts,
+    DamageOnAllMembers,
 }
 
 impl LastPhase {
     pub fn draw(rng: &mut StdRng) -> Self {
-        match rng.random_range(0..10) {
+        match rng.random_range(0..14) {
             0..4 => Self::Slowness(Slowness::draw(rng)),
             4..8 => Self::Rollback,
             8 => Self::SecondCopy,
-            _ => Self::CyclicCuts,
+            9 => Self::CyclicCuts,
+            _ => Self::DamageOnAllMembers,
         }
     }
 
@@ -46,6 +49,7 @@ impl LastPhase {
             Self::Rollback => "undetected rollback of one volume",
             Self::SecondCopy => "copy of a voter at another address",
             Self::CyclicCuts => "cyclic one-way cuts",
+            Self::DamageOnAllMembers => "damage to one file on all members",
         }
     }
 }
@@ -64,6 +68,7 @@ impl Run<'_> {
             LastPhase::Rollback => self.run_rollback(rng),
             LastPhase::SecondCopy => self.run_second_copy(rng),
             LastPhase::CyclicCuts => self.run_cyclic_cuts(rng),
+            LastPhase::DamageOnAllMembers => self.run_damage(rng),
         }
     }
 
