@@ -442,20 +442,22 @@ async fn pass_connections(listener: tokio::net::TcpListener, endpoint: String) {
     }
 }
 
-async fn start_proxies(store: &Store, advertised: &Ports) -> JoinSet<()> {
-    let mut proxies = JoinSet::new();
+async fn start_proxies(store: &Store, advertised: &Ports) -> Vec<JoinSet<()>> {
+    let mut proxies = Vec::new();
     for (node, port) in store.nodes.iter().zip(advertised.numbers) {
         let listener = tokio::net::TcpListener::bind(("127.0.0.1", port)).await.unwrap();
-        proxies.spawn(pass_connections(listener, node.endpoint()));
+        let mut proxy = JoinSet::new();
+        proxy.spawn(pass_connections(listener, node.endpoint()));
+        proxies.push(proxy);
     }
     proxies
 }
 
-#[tokio::test]
-async fn unreachable_client_port_of_leader_degrades_the_store() {
-    let advertised = Ports::reserve();
+/// Starts a healthy store whose members advertise the ports of proxies to clients. The end of a proxy leaves its
+/// connections open, like a firewall that refuses only new ones.
+async fn start_behind_proxies(advertised: &Ports) -> (Store, Vec<JoinSet<()>>) {
     let mut store = Store::prepare(3, 3, &SHORT_INTERVALS);
-    let mut proxies = start_proxies(&store, &advertised).await;
+    let proxies = start_proxies(&store, advertised).await;
     for (node, port) in store.nodes.iter_mut().zip(advertised.numbers) {
         node.set(&format!("advertise.client=127.0.0.1:{port}"));
         node.start();
@@ -463,8 +465,50 @@ async fn unreachable_client_port_of_leader_degrades_the_store() {
     for node in &store.nodes {
         wait_for_result(node, ConsistencyResult::Healthy).await;
     }
+    (store, proxies)
+}
 
-    proxies.shutdown().await;
+fn has_handed_over(node: &NodeProcess) -> bool {
+    let log = std::fs::read_to_string(node.data.with_extension("log")).unwrap();
+    log.contains("no follower reaches the client port")
+}
+
+/// Waits until the node has completed so many further periodic checks.
+async fn wait_for_checks(node: &NodeProcess, count: usize) {
+    let mut last_us = 0;
+    for _ in 0..=count {
+        last_us = eventually("a newer report", || async {
+            let answer = node.health().consistency(v1::ConsistencyRequest {}).await.ok()?;
+            Some(answer.into_inner().report?.at_us).filter(|at_us| *at_us > last_us)
+        })
+        .await;
+    }
+}
+
+#[tokio::test]
+async fn leader_with_blocked_client_port_hands_over() {
+    let advertised = Ports::reserve();
+    let (store, mut proxies) = start_behind_proxies(&advertised).await;
+    let blocked = store.ready().await;
+    proxies[blocked].shutdown().await;
+    let leader = eventually("another voter leads", || async {
+        Some(store.ready().await).filter(|leader| *leader != blocked)
+    })
+    .await;
+    assert!(has_handed_over(&store.nodes[blocked]));
+    wait_for_result(&store.nodes[leader], ConsistencyResult::Healthy).await;
+    for node in &store.nodes {
+        node.connect().append(append("s", &Uuid::now_v7().to_string(), "{}")).await.unwrap();
+    }
+}
+
+#[tokio::test]
+async fn leader_stays_if_all_ports_are_blocked() {
+    let advertised = Ports::reserve();
+    let (store, proxies) = start_behind_proxies(&advertised).await;
+    for mut proxy in proxies {
+        proxy.shutdown().await;
+    }
     // The operator asks only the leader.
     for node in &store.nodes {
         eventually("the check names the client address of the leader", || async {
@@ -476,7 +520,10 @@ async fn unreachable_client_port_of_leader_degrades_the_store() {
         })
         .await;
     }
+    // A hand-over would follow the fourth check.
+    wait_for_checks(&store.nodes[store.ready().await], 6).await;
 
     let _proxies = start_proxies(&store, &advertised).await;
     wait_for_result(&store.nodes[store.ready().await], ConsistencyResult::Healthy).await;
+    assert!(!store.nodes.iter().any(has_handed_over));
 }

@@ -15,7 +15,9 @@ use reckon_raft::{Member, PeerNode};
 use tokio::sync::{Mutex, watch};
 use tokio::time::{Instant, timeout};
 
+use crate::hand_over::{self, HandOver};
 use crate::judgement::{self, CHECKS, CheckTiming, MemberAnswer, Observer};
+use crate::probe::reaches;
 use crate::settings::Settings;
 
 /// The report of all checks.
@@ -38,6 +40,16 @@ struct Shared {
     last: watch::Sender<Option<Report>>,
 }
 
+/// The results of one run of the checks.
+#[derive(Debug)]
+struct Round {
+    report: Report,
+    /// The term of a leader to which this node cannot forward appends.
+    unreached_term: Option<u64>,
+    /// The term in which this node leads, if no follower can forward appends to it.
+    cut_off_term: Option<u64>,
+}
+
 impl Checker {
     pub(super) fn new(
         node: Node,
@@ -54,13 +66,16 @@ impl Checker {
     pub(super) async fn run(self) {
         let Some(member) = crate::wait_for_member(&self.shared.node).await else { return };
         let mut settings = self.shared.settings.clone();
+        let mut hand_over = HandOver::default();
         loop {
             let began = Instant::now();
             let mut interval = settings.borrow_and_update().consistency_interval;
-            let (_report, unreached_term) = self.run_checks(&member, &CHECKS).await;
+            let Round { unreached_term, cut_off_term, .. } =
+                self.run_checks(&member, &CHECKS).await;
             self.shared.node.record_unreached_leader(unreached_term);
-            if unreached_term.is_some() {
-                // The checks of the other members report this until the next round.
+            hand_over.consider(&self.shared.node, &member, cut_off_term).await;
+            if unreached_term.is_some() || cut_off_term.is_some() {
+                // The reports of the other members, and the hand-over, depend on the next round.
                 interval = Duration::from_millis(limits::CONSISTENCY_INTERVAL_MS_MIN);
             }
             if !crate::wait_for_next_round(&self.shared.node, &mut settings, began + interval).await
@@ -72,11 +87,10 @@ impl Checker {
 
     /// Runs a check now. Keeps the report as the last one if it covers all checks.
     pub async fn check(&self, member: &Member, wanted: &[CheckKind]) -> Report {
-        self.run_checks(member, wanted).await.0
+        self.run_checks(member, wanted).await.report
     }
 
-    /// Also returns the term of a leader to which this node cannot forward appends.
-    async fn run_checks(&self, member: &Member, wanted: &[CheckKind]) -> (Report, Option<u64>) {
+    async fn run_checks(&self, member: &Member, wanted: &[CheckKind]) -> Round {
         let _one_at_a_time = self.shared.running.lock().await;
         let (at_us, began) = ((self.shared.node.environment().clock)(), Instant::now());
         let membership = member.membership();
@@ -110,7 +124,8 @@ impl Checker {
             self.shared.metrics.record_check(report.result(), took, time_ahead);
             self.publish(&report);
         }
-        (report, unreached_term)
+        let cut_off_term = hand_over::find_cut_off_term(identity.node_id, &answers);
+        Round { report, unreached_term, cut_off_term }
     }
 
     /// Requests the status of all members with their sizes, also of read replicas.
@@ -208,7 +223,7 @@ impl Checker {
     /// The leader, if its client port accepts no connection of this node. A call would also fail under mere load.
     async fn find_unreached_leader(&self, member: &Member) -> Option<(u64, PeerNode)> {
         let (node_id, leader) = member.other_leader()?;
-        (!self.reaches(&leader.client_address).await).then_some((node_id, leader))
+        (!reaches(&self.shared.node, &leader.client_address).await).then_some((node_id, leader))
     }
 
     /// The term of an unreached leader, if only its client port fails, and does so again. A silent leader is a finding
@@ -220,13 +235,13 @@ impl Checker {
     ) -> Option<u64> {
         let mut statuses = answers.iter().filter_map(|it| it.answer.as_ref().ok());
         let status = statuses.find(|it| it.node_id == node_id && it.role() == v1::Role::Leader)?;
-        let (peer, client) = tokio::join!(biased; self.reaches(&leader.peer_address), self.reaches(&leader.client_address));
+        let node = &self.shared.node;
+        let (peer, client) = tokio::join!(
+            biased;
+            reaches(node, &leader.peer_address),
+            reaches(node, &leader.client_address)
+        );
         (peer && !client).then_some(status.term)
-    }
-
-    async fn reaches(&self, address: &str) -> bool {
-        let connecting = self.shared.node.environment().dial.reach(address);
-        matches!(timeout(limits::CONSISTENCY_ANSWER_TIMEOUT, connecting).await, Ok(Ok(())))
     }
 
     async fn request_status(&self, address: &str) -> Result<v1::StatusResponse, String> {

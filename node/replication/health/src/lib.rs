@@ -1,10 +1,12 @@
 //! Health of the node and its store: the HTTP probes and metrics of the node itself, its memory usage, probes of the
 //! other members, and checks that all members agree.
 //!
-//! The probes and checks only observe: other components decide what to do about the results. The memory monitor acts.
+//! The probes and checks only observe: other components decide what to do about the results. The memory monitor acts,
+//! and so does a leader that clients cannot reach.
 
 pub mod activity;
 pub mod checker;
+mod hand_over;
 pub mod http;
 pub mod judgement;
 pub mod memory;

@@ -6,6 +6,7 @@ use reckon_api::v1;
 use reckon_base::environment::Environment;
 use reckon_base::limits;
 use reckon_engine::storage::Identity;
+use reckon_member::node::Node;
 use reckon_raft::network::Connections;
 use tokio::time::{Instant, timeout};
 
@@ -60,6 +61,12 @@ impl Probes {
             .inspect_err(|_| self.connections.drop_control(address))?;
         answer.stall.map_or(Ok(()), |stall| Err(stall.message))
     }
+}
+
+/// Whether an address accepts a new connection of this node.
+pub(crate) async fn reaches(node: &Node, address: &str) -> bool {
+    let connecting = node.environment().dial.reach(address);
+    matches!(timeout(limits::CONSISTENCY_ANSWER_TIMEOUT, connecting).await, Ok(Ok(())))
 }
 
 /// Checks that the answer comes from the member that was probed.

@@ -23,6 +23,11 @@ pub const CONSISTENCY_INTERVAL_MS_MIN: u64 = 1_000;
 pub const CONSISTENCY_INTERVAL_MS_MAX: u64 = 3_600_000;
 /// Time that a member has to report its state before a check continues without it.
 pub const CONSISTENCY_ANSWER_TIMEOUT: Duration = Duration::from_secs(1);
+/// Time for which a leader must be unreachable for clients before it hands over. A follower's report of an outage that
+/// has ended is gone by then.
+pub const UNREACHABLE_LEADER_WAIT: Duration = CONSISTENCY_ANSWER_TIMEOUT.saturating_mul(3);
+/// Shortest time between two such hand-overs of one member. A flood of connections may follow the leadership.
+pub const UNREACHABLE_LEADER_PAUSE: Duration = Duration::from_secs(30);
 /// Most log bytes that a voter may lack before a check reports it as behind: the bytes that may be in flight
 /// under load.
 pub const CONSISTENCY_LAG_BYTES_MAX: u64 = REPLICATION_IN_FLIGHT_BYTES_MAX as u64;
