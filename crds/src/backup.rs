@@ -189,8 +189,8 @@ pub struct RestoreFrom {
     #[schemars(length(min = 1, max = 128))]
     pub backup_id: Option<String>,
 
-    /// If true, a point is restored although it may lack requested events, as for a `time` between two backups.
-    /// `status.restored.notices` says what it lacks. Otherwise the restore of such a point fails.
+    /// If true, a point is restored although it may lack requested events, as for a `time` between two backups, or
+    /// although its master key is missing. `status.restored.notices` says what it lacks. Otherwise such a restore fails.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accept_incomplete: Option<bool>,
 

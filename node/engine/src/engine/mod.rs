@@ -36,6 +36,7 @@ mod notice;
 mod outcome;
 mod overlay;
 mod page;
+mod page_work;
 mod prefetch;
 mod query;
 mod reader;
@@ -83,6 +84,7 @@ pub use notice::{NOTICES_STREAM, Notice, StreamChange, StreamNotice, tombstoned_
 pub use outcome::{Appended, Outcome, Removed, SnapshotSaved};
 pub use overlay::{IndexEntry, Overlay};
 pub use page::{Direction, Page, RecordedEvent, StreamPage, StreamSummary};
+pub use page_work::PageWork;
 pub use prefetch::prefetch;
 pub use query::{AppendCondition, Query, QueryItem};
 pub use reader::{
@@ -102,7 +104,8 @@ use small_state::SmallState;
 pub(crate) use small_state::level_of_state;
 pub use small_state::{
     CorruptState, StateSummary, closed_generation, restored_state, time_of_state,
-    with_inherited_locations, with_restore_time, with_retention_of, with_succession_of,
+    with_inherited_locations, with_origin_locations, with_restore_time, with_retention_of,
+    with_succession_of,
 };
 pub use snapshots::{
     DeletedSnapshots, SNAPSHOTS_STREAM, SaveSnapshot, SnapshotAt, SnapshotChange, SnapshotCommand,

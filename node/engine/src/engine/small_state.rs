@@ -19,7 +19,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use super::holds::Claim;
 use super::import::Imported;
 use super::incarnation::Incarnation;
-use super::keys::KeyState;
+use super::keys::{KeyState, OriginLocation};
 use super::level::FeatureLevel;
 use super::links::Links;
 use super::outcome::Outcome;
@@ -190,6 +190,19 @@ pub fn with_inherited_locations(state: &[u8], urls: Vec<String>) -> Result<Bytes
     if state.succession.is_some() {
         state.keys.inherit_locations(urls);
     }
+    Ok(state.encode())
+}
+
+/// Records where the origin of a restored store has backups, so that erasures examine them.
+pub fn with_origin_locations(
+    state: &[u8],
+    cluster_id: &str,
+    urls: Vec<String>,
+) -> Result<Bytes, CorruptState> {
+    let mut state = SmallState::decode(state)?;
+    let sealed_us = state.epoch_us;
+    let entry = |url| OriginLocation { url, cluster_id: cluster_id.to_owned(), sealed_us };
+    state.keys.inherit_locations(urls.into_iter().map(|url| entry(url).to_string()).collect());
     Ok(state.encode())
 }
 

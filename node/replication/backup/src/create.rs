@@ -17,7 +17,6 @@ use crate::lock::{self, Lock};
 use crate::manifest::{
     FORMAT_VERSION, File, FirstChange, FirstEvent, LastLog, Manifest, Times, state_of,
 };
-use crate::plan::share::Share;
 use crate::repository::Folder;
 use crate::revocations::RevocationList;
 use crate::upload::{Contents, upload};
@@ -97,9 +96,12 @@ async fn write(
         check_keys(folder, &manifest, &checkpoint.state, keyring, Some(reader), job).await?;
     }
     let mut missing = find_unusable_files(folder, &manifest, lock, job).await?;
-    if source.thoroughness == Thoroughness::Contents {
+    let share = match source.thoroughness {
+        Thoroughness::Contents => Some(folder.due_share(source.created_us).await),
+        Thoroughness::Sizes => None,
+    };
+    if let Some(share) = share {
         let reused = manifest.objects().filter(|file| !missing.contains(&file.digest));
-        let share = Share { previous_us: last_backup_us(folder).await?, now_us: source.created_us };
         let due = share.select(reused, |file| (&file.digest, file.bytes));
         missing.extend(find_damaged_files(folder, due, job).await?);
     }
@@ -148,6 +150,9 @@ async fn write(
         folder.delete_manifest(&id).await?;
         return Err(lost);
     }
+    if let Some(share) = share {
+        folder.record_share(share).await;
+    }
     let uploaded_bytes = uploaded.iter().map(|file| file.bytes).sum();
     Ok(Created { id, manifest, uploaded_bytes, uploaded_files: uploaded.len() as u64 })
 }
@@ -192,12 +197,6 @@ async fn find_unusable_files<'a>(
         }
     }
     Ok(unusable)
-}
-
-/// When the last backup began. 0: there is none, or its manifest cannot be read.
-async fn last_backup_us(folder: &Folder) -> Result<u64, BackupError> {
-    let Some(id) = folder.ids().await?.pop() else { return Ok(0) };
-    Ok(folder.manifest(&id).await.map_or(0, |last| last.created_us))
 }
 
 /// The digests of those files whose contents are wrong.

@@ -156,7 +156,9 @@ pub enum BackupError {
         known: u32,
     },
     /// This node lacks a master key of the backup.
-    #[error("the backup has encrypted streams, but {0}")]
+    #[error(
+        "the backup has encrypted streams, but {0}; if it is lost, a restore with accept_incomplete gives the plain streams"
+    )]
     MasterKey(KeyUnavailable),
     /// The volume has too little free space.
     #[error("the backup needs {needed} bytes, and the volume has {available} free bytes")]

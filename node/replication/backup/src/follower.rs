@@ -145,8 +145,15 @@ impl Follower {
         let mut checkpoint =
             Checkpoint::clone(&*self.store.checkpoint().ok_or(BackupError::Empty)?);
         if own.manifest.needs_keys {
-            restore_keys(&self.folder, &own.manifest, &mut checkpoint, &self.store, keyring, job)
-                .await?;
+            restore_keys(
+                &self.folder,
+                &own.manifest,
+                &mut checkpoint,
+                &self.store,
+                Some(keyring),
+                job,
+            )
+            .await?;
         }
         Ok(checkpoint)
     }

@@ -9,6 +9,7 @@
 //! empty volume to restore to.
 
 mod alive;
+mod checked;
 mod connection;
 mod continuous;
 mod create;
@@ -46,14 +47,14 @@ pub use error::BackupError;
 pub use follower::{Followed, Follower};
 pub use increments::Listed;
 pub use job::{Job, Phase, Progress, run_on_own_thread};
-pub use keys::KeySource;
+pub use keys::{KeySource, OriginKey};
 pub use manifest::Manifest;
 pub use newest::NewestPoint;
+pub use old_versions::SoftDeletion;
 pub use owner::Lineage;
 pub use place::NewPlace;
 pub use plan::chain::Chain;
 pub use plan::removal::Keep;
-pub use plan::share::Share;
 pub use promotion::{Promotion, Replacement, Stage};
 pub use prune::{LostEvents, Removed, delete, prune, tidy};
 pub use repository::{Folder, Repository};

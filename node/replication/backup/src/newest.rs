@@ -1,7 +1,7 @@
 //! The newest point of a folder, and whether it is part of the history of a store.
 
 use futures::try_join;
-use reckon_engine::engine::{AllRead, Direction, ReadError, StateReader};
+use reckon_engine::engine::{ReadError, StateReader};
 
 use crate::error::BackupError;
 use crate::increments::{Listed, Opened};
@@ -51,15 +51,8 @@ impl NewestPoint {
         if store.next_position() < point.position {
             return Ok(true);
         }
-        let read = AllRead {
-            from: point.position - 1,
-            direction: Direction::Backward,
-            include_system: true,
-            events_max: 1,
-            ..AllRead::default()
-        };
         // Only a later time is proof, because the store may have removed the last events of the point.
-        let last = store.without_decryption().read_all(&read)?.events.pop();
-        Ok(last.is_some_and(|event| event.epoch_us > point.last_event_us))
+        let last_us = store.last_time_up_to(point.position - 1)?;
+        Ok(last_us.is_some_and(|last_us| last_us > point.last_event_us))
     }
 }

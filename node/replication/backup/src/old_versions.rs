@@ -1,6 +1,7 @@
 //! Finds out whether a bucket keeps deleted objects, and with them erased keys.
 
-use object_store::{GetOptions, ObjectStoreExt as _};
+use object_store::{GetOptions, ObjectStoreExt as _, ObjectStoreScheme};
+use reckon_engine::engine::Predecessor;
 
 use crate::error::BackupError;
 use crate::repository::Folder;
@@ -8,22 +9,62 @@ use crate::repository::Folder;
 const PROBES: &str = "probes";
 const MARK: &str = "versioned";
 
+/// Google and Azure can keep a deleted object for some days. The rights on objects do not show whether they do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SoftDeletion {
+    Possible,
+    /// The user has declared that no bucket of the store has it.
+    Off,
+}
+
 impl Folder {
     /// Whether the bucket may keep the objects that were deleted, after some were read. A mark records that, because old
     /// versions stay after versioning is turned off. `probe` names the test object: Google limits the writes to one name.
-    pub async fn keeps_old_versions(&self, probe: u64) -> Result<bool, BackupError> {
+    pub async fn keeps_old_versions(
+        &self,
+        probe: u64,
+        predecessors: &[Predecessor],
+        soft_deletion: SoftDeletion,
+    ) -> Result<bool, BackupError> {
+        let mut is_marked = self.is_marked().await?;
+        for predecessor in predecessors {
+            is_marked = is_marked || self.neighbour(&predecessor.cluster_id).is_marked().await?;
+        }
+        if is_marked {
+            return Ok(true);
+        }
+        if self.has_versions() && self.keeps_probe(probe).await? {
+            let mark = self.path.clone().join(MARK);
+            return self.put(&mark, b"{}".to_vec()).await.map(|()| true);
+        }
+        Ok(self.may_delete_softly(soft_deletion))
+    }
+
+    /// Like [`Self::keeps_old_versions`], for the folder of another store, in which no test object may be written.
+    pub(crate) async fn shows_old_versions(
+        &self,
+        soft_deletion: SoftDeletion,
+    ) -> Result<bool, BackupError> {
+        let has_versions =
+            self.has_versions() && self.scheme() != Some(&ObjectStoreScheme::GoogleCloudStorage);
+        Ok(has_versions || self.may_delete_softly(soft_deletion) || self.is_marked().await?)
+    }
+
+    fn scheme(&self) -> Option<&ObjectStoreScheme> {
+        self.remote.as_deref().map(|(scheme, _url)| scheme)
+    }
+
+    fn may_delete_softly(&self, soft_deletion: SoftDeletion) -> bool {
+        use ObjectStoreScheme::{GoogleCloudStorage, MicrosoftAzure};
+        soft_deletion == SoftDeletion::Possible
+            && matches!(self.scheme(), Some(GoogleCloudStorage | MicrosoftAzure))
+    }
+
+    async fn is_marked(&self) -> Result<bool, BackupError> {
         let mark = self.path.clone().join(MARK);
         let listed = self.objects.list_with_delimiter(Some(&self.path)).await;
         let listed = listed.map_err(BackupError::repository("the folder cannot be listed"))?;
-        if listed.objects.iter().any(|object| object.location == mark) {
-            return Ok(true);
-        }
-        let is_kept = self.has_versions() && self.keeps_probe(probe).await?;
-        if is_kept {
-            let written = self.objects.put(&mark, "{}".into()).await;
-            written.map_err(BackupError::repository(format!("{mark} cannot be written")))?;
-        }
-        Ok(is_kept)
+        Ok(listed.objects.iter().any(|object| object.location == mark))
     }
 
     /// Version ids do not prove that old versions are kept, because Google gives one to every object.
@@ -84,11 +125,38 @@ mod tests {
     #[tokio::test]
     async fn finding_outlasts_the_version_ids() {
         let repository = Repository::of(Arc::new(object_store::memory::InMemory::new()));
-        assert!(!repository.folder("store").keeps_old_versions(1).await.unwrap());
+        assert!(
+            !repository
+                .folder("store")
+                .keeps_old_versions(1, &[], SoftDeletion::Off)
+                .await
+                .unwrap()
+        );
         let folder = repository.folder("store");
         folder.note_version(Some("7"));
-        assert!(folder.keeps_old_versions(2).await.unwrap());
-        assert!(repository.folder("store").keeps_old_versions(3).await.unwrap());
+        assert!(folder.keeps_old_versions(2, &[], SoftDeletion::Off).await.unwrap());
+        assert!(
+            repository.folder("store").keeps_old_versions(3, &[], SoftDeletion::Off).await.unwrap()
+        );
+        let replaced = [Predecessor { cluster_id: "store".to_owned(), sealed_us: 0 }];
+        let successor = repository.folder("successor");
+        assert!(successor.keeps_old_versions(4, &replaced, SoftDeletion::Off).await.unwrap());
+    }
+
+    #[tokio::test]
+    async fn soft_deletion_counts_until_declared_off() {
+        for (url, is_possible) in [("gs://b/p", true), ("az://c/p", true), ("s3://b/p", false)] {
+            let url = url::Url::parse(url).unwrap();
+            let mut folder =
+                Repository::of(Arc::new(object_store::memory::InMemory::new())).folder("store");
+            folder.remote = Some(Arc::new((ObjectStoreScheme::parse(&url).unwrap().0, url)));
+            for (declared, is_kept) in
+                [(SoftDeletion::Possible, is_possible), (SoftDeletion::Off, false)]
+            {
+                assert_eq!(folder.keeps_old_versions(1, &[], declared).await.unwrap(), is_kept);
+                assert_eq!(folder.shows_old_versions(declared).await.unwrap(), is_kept);
+            }
+        }
     }
 
     #[tokio::test]

@@ -242,7 +242,9 @@ impl Folder {
 }
 
 /// Without the right to list the whole bucket, S3 refuses the read of a missing object.
-fn absent_if_refused<T>(read: Result<Option<T>, BackupError>) -> Result<Option<T>, BackupError> {
+pub(crate) fn absent_if_refused<T>(
+    read: Result<Option<T>, BackupError>,
+) -> Result<Option<T>, BackupError> {
     match read {
         Err(error) if error.is_refusal() => Ok(None),
         read => read,

@@ -135,6 +135,7 @@ pub async fn tidy(
         folder.mark_tidied(replacement).await?;
         let removed = planning.await?.execute(folder, &lock, job).await?;
         folder.delete_all_keys().await?;
+        folder.delete_erased_names(replacement.generation).await?;
         folder.delete_revocations().await?;
         Ok(removed)
     }

@@ -6,6 +6,7 @@
 //! {prefix}/{cluster id}/manifests/{id}.json      one manifest for each backup; the backup exists once it does
 //! {prefix}/{cluster id}/files/{digest}           the files of the backups, by SHA-256; backups share them
 //! {prefix}/{cluster id}/damaged/{digest}         marks a file that the next backup must write again
+//! {prefix}/{cluster id}/checked.json             when contents were last verified; see `checked.rs`
 //! {prefix}/{cluster id}/increments               the seals after the backups; see `increments`
 //! {prefix}/{cluster id}/alive.json               the sign of life of the store; see `alive.rs`
 //! {prefix}/{cluster id}/promoted.json            the standby that replaces it; see `promotion.rs`

@@ -18,11 +18,12 @@ use crate::select::Selection;
 /// an earlier attempt has fetched. A point that this node cannot read is refused before any file is fetched.
 ///
 /// If a file of the backup is damaged, it begins again at an earlier backup whose increments reach the same point.
+/// Without a `keyring`, the keys are restored whatever master key they need.
 pub async fn fetch(
     folder: &Folder,
     selection: &Selection,
     store: &Store,
-    keyring: &Keyring,
+    keyring: Option<&Keyring>,
     job: &mut Job,
 ) -> Result<Checkpoint, BackupError> {
     let damage = match attempt(folder, selection, store, keyring, job).await? {
@@ -51,7 +52,7 @@ pub async fn fetch(
 pub async fn check_fetch(
     folder: &Folder,
     selection: &Selection,
-    keyring: &Keyring,
+    keyring: Option<&Keyring>,
     job: &mut Job,
 ) -> Result<u64, BackupError> {
     let damage = match folder.lost_files(&selection.backup).await?.first() {
@@ -81,7 +82,7 @@ async fn attempt(
     folder: &Folder,
     selection: &Selection,
     store: &Store,
-    keyring: &Keyring,
+    keyring: Option<&Keyring>,
     job: &mut Job,
 ) -> Result<Attempt, BackupError> {
     let Selection { manifest, backup, increments, .. } = selection;
@@ -116,12 +117,12 @@ async fn attempt(
 pub async fn check_point(
     folder: &Folder,
     selection: &Selection,
-    keyring: &Keyring,
+    keyring: Option<&Keyring>,
     job: &mut Job,
 ) -> Result<(), BackupError> {
     let state = fetch_last_checkpoint(folder, selection, job).await?.state;
     if selection.manifest.needs_keys {
-        check_keys(folder, &selection.manifest, &state, Some(keyring), None, job).await?;
+        check_keys(folder, &selection.manifest, &state, keyring, None, job).await?;
     }
     Ok(())
 }

@@ -8,10 +8,9 @@ use reckon_engine::engine::StateReader;
 use crate::error::BackupError;
 use crate::increments::{Files, Opened};
 use crate::job::{Job, Phase};
-use crate::keys::check_keys;
+use crate::keys::{check_keys, check_pages};
 use crate::manifest::{File, Manifest};
 use crate::object::{Object, label};
-use crate::plan::share::Share;
 use crate::repository::Folder;
 use crate::restore::{fetch_checkpoint, fetch_last_checkpoint};
 use crate::select::Selection;
@@ -54,18 +53,24 @@ pub async fn verify(
     Ok(manifest)
 }
 
-/// Verifies a share of the files and increments of a point.
+/// Verifies the share of the files, increments and key pages of a point that is due. The caller owns the folder.
 pub async fn verify_share(
     folder: &Folder,
     selection: &Selection,
-    share: Share,
+    now_us: u64,
     job: &mut Job,
 ) -> Result<(), BackupError> {
+    let share = folder.due_share(now_us).await;
     let files = share.select(selection.backup.objects().cloned(), |it| (&it.digest, it.bytes));
     verify_files(folder, &files, Thoroughness::Contents, job).await?;
     for listed in share.select(&selection.increments, |it| (&it.id, it.bytes)) {
         Opened::open(folder, listed).await?.verify(job).await?;
     }
+    if let Some(lineage) = selection.manifest.key_pages() {
+        let state = fetch_last_checkpoint(folder, selection, job).await?.state;
+        check_pages(folder, lineage, &state, share, job).await?;
+    }
+    folder.record_share(share).await;
     Ok(())
 }
 

@@ -37,6 +37,7 @@ use crate::fitness;
 use crate::keys::LocalKeys;
 use crate::recovery::fenced_member::FencedMember;
 use crate::recovery::holdings::{Holdings, HoldingsError};
+use crate::scrubber::PassProgress;
 use crate::standby::LocalStandby;
 use reckon_raft::member::StartError;
 use reckon_raft::new_epoch;
@@ -60,10 +61,13 @@ pub struct Options {
     pub discovery: Arc<dyn Discovery>,
     /// The location of the continuous backup, if there is one.
     pub continuous_backup_url: Option<String>,
+    pub soft_deletion: reckon_backup::SoftDeletion,
     /// Time without a new point after which a promotion offers to continue with a loss.
     pub promotion_quiet_time: Duration,
     /// The object store of a simulation, for every URL of backups.
     pub simulated_location: Option<Repository>,
+    /// The time within which the scrubber reads each sealed file.
+    pub scrub_interval: Duration,
     pub member: member::Options,
     pub security: Security,
     /// When this process started, microseconds since 1970 UTC.
@@ -82,6 +86,8 @@ pub(crate) struct Shared {
     pub(crate) store: Store,
     /// Raft and the peer service run on this runtime, apart from the load of clients.
     pub(crate) upkeep: Handle,
+    /// Whether [`Node::open`] has succeeded.
+    opened: watch::Sender<bool>,
     pub(crate) member: watch::Sender<Option<Arc<Member>>>,
     /// The fenced member of this volume. `member` is `None` then.
     pub(crate) fenced_member: parking_lot::RwLock<Option<Arc<FencedMember>>>,
@@ -108,6 +114,7 @@ pub(crate) struct Shared {
     /// When the task that looks for a promotion has last run.
     pub(crate) awake_at: parking_lot::Mutex<Option<Instant>>,
     pub(crate) standby: LocalStandby,
+    pub(crate) scrub_progress: parking_lot::Mutex<PassProgress>,
     keys: LocalKeys,
     continuous_backup: watch::Sender<Option<v1::ContinuousBackupStatus>>,
     backups: watch::Sender<Option<v1::BackupAttempts>>,
@@ -142,72 +149,90 @@ pub fn check_continuity(store: &Store, log: &LogStore) -> Result<(), OpenError> 
 }
 
 impl Node {
-    /// Opens the volume, and starts its member if it has one that is not fenced.
-    pub fn open(
-        options: Options,
-        store: Store,
-        upkeep: Handle,
-    ) -> BoxFuture<'static, Result<Self, OpenError>> {
+    /// Creates a node that does nothing until [`Self::open`].
+    pub fn new(options: Options, store: Store, upkeep: Handle) -> Self {
+        let may_be_replaced = store.identity().is_some() && options.continuous_backup_url.is_some();
+        let shared = Shared {
+            options,
+            store,
+            upkeep,
+            opened: watch::Sender::new(false),
+            member: watch::Sender::new(None),
+            fenced_member: parking_lot::RwLock::default(),
+            fenced: AtomicBool::new(false),
+            restart: watch::Sender::new(None),
+            forming: Mutex::new(()),
+            deleting: Mutex::new(()),
+            measuring: Arc::default(),
+            last_holdings: Mutex::default(),
+            recovered: AtomicBool::new(false),
+            caught_up: AtomicBool::new(false),
+            current_at: parking_lot::Mutex::default(),
+            draining: watch::Sender::new(false),
+            expects: parking_lot::Mutex::default(),
+            may_be_replaced: AtomicBool::new(may_be_replaced),
+            awake_at: parking_lot::Mutex::default(),
+            standby: LocalStandby::default(),
+            scrub_progress: parking_lot::Mutex::default(),
+            keys: LocalKeys::default(),
+            continuous_backup: watch::Sender::default(),
+            backups: watch::Sender::default(),
+            unreached_term: AtomicU64::new(0),
+        };
+        Self { shared: Opaque::new(shared) }
+    }
+
+    /// Starts the member of the volume, if it has one that is not fenced.
+    pub fn open(&self) -> BoxFuture<'_, Result<(), OpenError>> {
         Box::pin(async move {
-            let known = store.identity();
-            let may_be_replaced = known.is_some() && options.continuous_backup_url.is_some();
-            let node = Self {
-                shared: Opaque::new(Shared {
-                    options,
-                    store,
-                    upkeep,
-                    member: watch::Sender::new(None),
-                    fenced_member: parking_lot::RwLock::default(),
-                    fenced: AtomicBool::new(false),
-                    restart: watch::Sender::new(None),
-                    forming: Mutex::new(()),
-                    deleting: Mutex::new(()),
-                    measuring: Arc::default(),
-                    last_holdings: Mutex::default(),
-                    recovered: AtomicBool::new(false),
-                    caught_up: AtomicBool::new(false),
-                    current_at: parking_lot::Mutex::default(),
-                    draining: watch::Sender::new(false),
-                    expects: parking_lot::Mutex::default(),
-                    may_be_replaced: AtomicBool::new(may_be_replaced),
-                    awake_at: parking_lot::Mutex::default(),
-                    standby: LocalStandby::default(),
-                    keys: LocalKeys::default(),
-                    continuous_backup: watch::Sender::default(),
-                    backups: watch::Sender::default(),
-                    unreached_term: AtomicU64::new(0),
-                }),
-            };
-            let Some(identity) = known else {
-                node.store().remove_unlisted_files()?;
-                return Ok(node);
-            };
-            let log = node.open_or_salvage_log(&identity).await.map_err(|error| match error {
-                StartError::Log(log::OpenError::Foreign)
-                    if node.store().member_fence().is_some() =>
-                {
-                    OpenError::FencedWithForeignLog
-                }
-                other => other.into(),
-            })?;
-            let is_copy = node.options().member.log.is_copy;
-            let continuity = check_continuity(node.store(), &log);
-            if continuity.is_ok() {
-                node.store().remove_unlisted_files()?;
-            }
-            if let Some(fence) = node.store().member_fence() {
-                tracing::warn!(reason = fence.reason, nonce = fence.nonce, "this member is fenced");
-                node.shared.fenced.store(true, Ordering::SeqCst);
-                let holdings = Holdings::replay(node.store(), &log).await?;
-                let fenced_member =
-                    FencedMember { identity, fence, log, holdings, reader: OnceCell::new() };
-                *node.shared.fenced_member.write() = Some(Arc::new(fenced_member));
-            } else if let Err(error) = node.start_member(identity, log, is_copy).await {
-                // A start can close a gap with the checkpoint of another member.
-                return continuity.and(Err(error.into()));
-            }
-            Ok(node)
+            self.open_volume().await?;
+            self.shared.opened.send_replace(true);
+            Ok(())
         })
+    }
+
+    /// Whether [`Self::open`] has succeeded.
+    pub fn is_open(&self) -> bool {
+        *self.shared.opened.borrow()
+    }
+
+    /// Returns when the node should accept connections of peers. With damaged files that is at once: its start waits for
+    /// the blocks of other members, and theirs may wait for its blocks.
+    pub async fn wait_for_peer_service(&self) {
+        if self.store().damaged_files().is_empty() {
+            let mut opened = self.shared.opened.subscribe();
+            // The sender lives as long as this node, so waiting cannot fail.
+            let _ = opened.wait_for(|opened| *opened).await;
+        }
+    }
+
+    async fn open_volume(&self) -> Result<(), OpenError> {
+        let Some(identity) = self.store().identity() else {
+            return Ok(self.store().remove_unlisted_files()?);
+        };
+        let log = self.open_or_salvage_log(&identity).await.map_err(|error| match error {
+            StartError::Log(log::OpenError::Foreign) if self.store().member_fence().is_some() => {
+                OpenError::FencedWithForeignLog
+            }
+            other => other.into(),
+        })?;
+        let is_copy = self.options().member.log.is_copy;
+        let continuity = check_continuity(self.store(), &log);
+        if continuity.is_ok() {
+            self.store().remove_unlisted_files()?;
+        }
+        if let Some(fence) = self.store().member_fence() {
+            tracing::warn!(reason = fence.reason, nonce = fence.nonce, "this member is fenced");
+            self.shared.fenced.store(true, Ordering::SeqCst);
+            let holdings = Holdings::replay(self.store(), &log).await?;
+            let fenced_member =
+                FencedMember { identity, fence, log, holdings, reader: OnceCell::new() };
+            *self.shared.fenced_member.write() = Some(Arc::new(fenced_member));
+        } else if let Err(error) = self.start_member(identity, log, is_copy).await {
+            // A start can close a gap with the checkpoint of another member.
+            return continuity.and(Err(error.into()));
+        }
+        Ok(())
     }
 
     pub fn options(&self) -> &Options {

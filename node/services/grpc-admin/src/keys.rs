@@ -17,6 +17,8 @@ use reckon_retention::uncovered::{Search, Wanted};
 use tokio::time::Instant;
 use tonic::Status;
 
+use crate::backups::location;
+
 /// The keys service of one node.
 #[derive(Debug, Clone)]
 pub struct KeysService {
@@ -57,8 +59,9 @@ leader_handlers! {
     forget_location(ForgetLocationRequest) -> ForgetLocationResponse => {
         wire::check_key_location(&request.url)?;
         let mut changed = false;
-        let spellings = crate::backups::location::spellings(&leading.member, &request.url).await;
-        for url in spellings.into_iter().chain([request.url]) {
+        let spellings = location::spellings(&leading.member, &request.url).await;
+        let origins = location::origin_entries(&leading.member, &request.url).await;
+        for url in spellings.into_iter().chain(origins).chain([request.url]) {
             changed |= this.change(&leading, KeyCommand::ForgetLocation(url)).await?;
         }
         Ok(v1::ForgetLocationResponse { changed })

@@ -121,8 +121,9 @@ impl Location {
 
     fn prepare_store(&self) -> Store {
         let archives = format!("archive.url={}", self.url);
-        let mut store =
-            Store::prepare(1, 1, &[&archives, "storage.checkpoint_interval_ms=86400000"]);
+        let settings =
+            [&archives, "storage.checkpoint_interval_ms=86400000", "backup.soft_deletion=false"];
+        let mut store = Store::prepare(1, 1, &settings);
         let node = &mut store.nodes[0];
         let keys = node.data.with_extension("master-keys");
         std::fs::create_dir_all(&keys).expect("a folder");

@@ -179,7 +179,8 @@ pub struct Restore {
     /// Open the new store to clients immediately. Otherwise it stays closed until it is activated.
     #[arg(long)]
     activate: bool,
-    /// Restore a point although it may lack requested events, as for a time between two points.
+    /// Restore a point although it may lack requested events, as for a time between two points, or although its master key
+    /// is missing.
     #[arg(long, conflicts_with = "follow")]
     accept_incomplete: bool,
     /// Make the node a standby: it follows the newest point, and founds the store at `reckon standby promote`.

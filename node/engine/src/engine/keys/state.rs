@@ -64,11 +64,13 @@ impl KeyState {
         }
     }
 
+    /// Keeps those of origins.
     pub fn forget_locations(&mut self) {
-        self.summary.locations = Arc::default();
+        let origins = self.summary.origins();
+        self.summary.locations = Arc::new(origins.iter().map(ToString::to_string).collect());
     }
 
-    /// Registers the locations of predecessors, unless these had no keys.
+    /// Registers the locations of predecessors or origins, unless these had no keys.
     pub fn inherit_locations(&mut self, urls: Vec<String>) {
         if self.summary.has_keys() {
             Arc::make_mut(&mut self.summary.locations).extend(urls);
@@ -159,7 +161,7 @@ impl KeyState {
             rule.put(buf);
         }
         put_varint(buf, summary.locations.len() as u64);
-        for location in summary.locations() {
+        for location in &*summary.locations {
             put_prefixed(buf, location.as_bytes());
         }
         put_varint(buf, summary.count);

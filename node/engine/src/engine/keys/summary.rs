@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use super::KeyRule;
+use super::origin::OriginLocation;
 use super::rules::Rules;
 use crate::encryption::{MasterKey, MasterKeyId, MasterKeys};
 
@@ -130,7 +131,12 @@ impl Keys {
     }
 
     /// The backup locations that may have a copy of the keys.
-    pub fn locations(&self) -> &BTreeSet<String> {
-        &self.locations
+    pub fn locations(&self) -> BTreeSet<String> {
+        self.locations.iter().filter(|it| OriginLocation::parse(it).is_none()).cloned().collect()
+    }
+
+    /// The backups of the stores from which this one was restored, directly or through others.
+    pub fn origins(&self) -> Vec<OriginLocation> {
+        self.locations.iter().filter_map(|entry| OriginLocation::parse(entry)).collect()
     }
 }

@@ -64,7 +64,7 @@ impl ExternalAccount {
         }
         // The builder reports a file that cannot be read.
         let file = (builder.get_config_value(&ApplicationCredentials))
-            .and_then(|path| serde_json::from_slice::<Value>(&std::fs::read(path).ok()?).ok());
+            .and_then(|path| serde_json::from_slice::<Value>(&text::read_file(path).ok()?).ok());
         let Some(file) = file.filter(|file| file["type"] == "external_account") else {
             return Ok(None);
         };
@@ -129,7 +129,9 @@ impl CredentialProvider for ExternalAccount {
 
 impl TokenFile {
     async fn read(&self) -> Result<String, Cause> {
-        let contents = tokio::fs::read_to_string(&self.file).await;
+        let file = self.file.clone();
+        let reading = move || std::fs::File::open(file).and_then(text::read);
+        let contents = tokio::task::spawn_blocking(reading).await?;
         let contents = contents.map_err(|error| format!("{}: {error}", self.file.display()))?;
         match self.format["subject_token_field_name"].as_str() {
             Some(field) if self.format["type"] == "json" => {

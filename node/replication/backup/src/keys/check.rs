@@ -17,6 +17,8 @@ use super::{TABLE, damaged};
 use crate::error::BackupError;
 use crate::job::Job;
 use crate::manifest::Manifest;
+use crate::owner::Lineage;
+use crate::plan::share::Share;
 use crate::repository::Folder;
 
 /// Checks that each live key of a backup can be restored. `store`: the store that was backed up, if this node is its
@@ -32,9 +34,7 @@ pub async fn check_keys(
     let mut pages = pin!(read_pages(folder, manifest, state)?);
     while let Some(keys) = pages.try_next().await? {
         job.check()?;
-        if let Some(keyring) = keyring {
-            check_wrappings(&keys, keyring)?;
-        }
+        check_wrappings(&keys, keyring)?;
         let Some(store) = store else { continue };
         let give_up = Instant::now() + limits::KEY_CATCH_UP_MAX;
         'keys: for key in keys.iter().filter(|key| key.is_erased()) {
@@ -56,13 +56,30 @@ pub async fn check_keys(
     Ok(())
 }
 
-/// Adds the keys of the newest table to the checkpoint of a backup. Fails if this node cannot unwrap one of them.
+/// Checks that a share of the pages that the state of a backup needs is intact.
+pub async fn check_pages(
+    folder: &Folder,
+    lineage: Lineage,
+    state: &[u8],
+    share: Share,
+    job: &Job,
+) -> Result<(), BackupError> {
+    let pages = Keys::of_state(state).map_err(unreadable)?.pages();
+    let named = (0..pages).map(|page| (format!("key page {page}"), page));
+    for (_, page) in share.select(named, |(name, _)| (name, 0)) {
+        job.check()?;
+        folder.page(lineage, page).require().await?;
+    }
+    Ok(())
+}
+
+/// Adds the keys of the newest table to the checkpoint of a backup. Fails if the `keyring` cannot unwrap one of them.
 pub async fn restore_keys(
     folder: &Folder,
     manifest: &Manifest,
     checkpoint: &mut Checkpoint,
     store: &Store,
-    keyring: &Keyring,
+    keyring: Option<&Keyring>,
     job: &Job,
 ) -> Result<(), BackupError> {
     let state = checkpoint.state.clone();
@@ -115,7 +132,8 @@ fn read_pages<'a>(
     Ok(reading.buffered(limits::KEY_PAGES_IN_FLIGHT_MAX))
 }
 
-fn check_wrappings(keys: &[Key], keyring: &Keyring) -> Result<(), BackupError> {
+fn check_wrappings(keys: &[Key], keyring: Option<&Keyring>) -> Result<(), BackupError> {
+    let Some(keyring) = keyring else { return Ok(()) };
     let mut live = keys.iter().filter_map(|key| Some((key.id, key.wrapped.as_ref()?)));
     live.try_for_each(|(id, wrapped)| keyring.check(id, wrapped)).map_err(|error| match error {
         KeyUnavailable::MasterKeyMissing(_) => BackupError::MasterKey(error),

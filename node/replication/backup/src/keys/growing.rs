@@ -9,6 +9,7 @@ use futures::try_join;
 use reckon_base::limits;
 use reckon_engine::engine::keys::KEY_PAGE_KEYS;
 
+use super::erased_names::ErasedNames;
 use super::pages::OwnPage;
 use super::versions::{FoundTable, Version};
 use super::{KeySource, update_all};
@@ -23,33 +24,47 @@ pub struct GrowingPages {
     source: KeySource,
     /// The newest versions of the pages that are about to be written.
     examined: BTreeMap<u64, Option<FoundTable>>,
+    /// Read with the examined pages.
+    erased: ErasedNames,
     written: BTreeMap<u64, OwnPage>,
 }
 
 impl GrowingPages {
-    pub const fn new(folder: Folder, source: KeySource) -> Self {
-        Self { folder, source, examined: BTreeMap::new(), written: BTreeMap::new() }
+    pub fn new(folder: Folder, source: KeySource) -> Self {
+        let erased = ErasedNames::default();
+        Self { folder, source, examined: BTreeMap::new(), erased, written: BTreeMap::new() }
     }
 
     /// Reads the last pages that lack keys of the store. `saved`: the number of keys that the table certainly has.
     pub async fn examine(&mut self, saved: u64) -> Result<(), BackupError> {
-        let pages = self.pages_after(saved).rev().take(limits::KEY_PAGES_IN_FLIGHT_MAX);
+        let pages = self.pages_after(saved);
+        if pages.is_empty() {
+            self.examined.clear();
+            return Ok(());
+        }
+        let pages = pages.rev().take(limits::KEY_PAGES_IN_FLIGHT_MAX);
         let own = &*self;
         let reading = pages.map(|page| async move { Ok((page, own.newest(page, saved).await?)) });
-        self.examined = update_all(reading).await?.into_iter().collect();
+        let generation = own.source.lineage.generation;
+        let (examined, erased) =
+            try_join!(update_all(reading), own.folder.erased_names(generation))?;
+        self.examined = examined.into_iter().collect();
+        self.erased = erased;
         Ok(())
     }
 
     /// Afterwards the table has the keys with these numbers. [`Self::confirm`] must follow.
     pub async fn write(&mut self, keys: Range<u64>, job: &Job) -> Result<(), BackupError> {
-        let Self { folder, source, examined, .. } = self;
-        let (folder, source) = (&*folder, &*source);
+        let Self { folder, source, examined, erased, .. } = self;
+        let (folder, source, erased) = (&*folder, &*source, &*erased);
         let writing = (keys.start / KEY_PAGE_KEYS..keys.end.div_ceil(KEY_PAGE_KEYS)).map(|page| {
             let examined = examined.remove(&page);
             async move {
                 job.check()?;
                 match examined {
-                    Some(newest) => Ok(Some((page, folder.put_page(source, page, newest).await?))),
+                    Some(newest) => {
+                        Ok(Some((page, folder.put_page(source, page, newest, erased).await?)))
+                    }
                     None => folder.write_page(source, page).await.map(|()| None),
                 }
             }

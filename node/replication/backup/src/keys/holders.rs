@@ -5,23 +5,54 @@ use reckon_engine::encryption::KeyId;
 use super::update_all;
 use super::versions::Versions;
 use crate::error::BackupError;
+use crate::old_versions::SoftDeletion;
 use crate::repository::{Folder, Repository};
 
+/// Why a location may have a key that a restored store has erased.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum OriginKey {
+    /// The tables of this store have it.
+    Live { cluster_id: String },
+    /// The location has no folder at all, so it may not be mounted, or the URL leads elsewhere now.
+    LocationEmpty,
+    /// The bucket keeps deleted objects.
+    InOldVersions,
+}
+
 impl Repository {
-    /// Returns the id of a store that has this key, and not as erased. Skips the `known` stores, and folders without a
-    /// right to read: the stores of one bucket often have rights only on their own.
-    pub async fn find_key_holder(
+    /// Looks for a key in all folders but those of the `known` stores. The folders of the `origins` must be readable.
+    /// Others are skipped without that right: the stores of one bucket often have rights only on their own.
+    pub async fn find_key(
         &self,
         key: KeyId,
         known: &[String],
-    ) -> Result<Option<String>, BackupError> {
-        for folder in unless_denied(self.unnamed_folders().await)? {
-            let is_known = known.iter().any(|id| self.folder(id).path == folder.path);
+        origins: &[String],
+        soft_deletion: SoftDeletion,
+    ) -> Result<Option<OriginKey>, BackupError> {
+        let mut keeps_versions = false;
+        let mut has_origin = false;
+        for cluster_id in origins {
+            let folder = self.folder(cluster_id);
+            has_origin |= folder.check_owner().await?;
+            if folder.has_live_key(key).await? {
+                return Ok(Some(OriginKey::Live { cluster_id: cluster_id.clone() }));
+            }
+            keeps_versions |= folder.shows_old_versions(soft_deletion).await?;
+        }
+        let folders = unless_denied(self.unnamed_folders().await)?;
+        if folders.is_empty() && !has_origin && !origins.is_empty() {
+            return Ok(Some(OriginKey::LocationEmpty));
+        }
+        for folder in folders {
+            let is_known =
+                known.iter().chain(origins).any(|id| self.folder(id).path == folder.path);
             if !is_known && unless_denied(folder.has_live_key(key).await)? {
-                return Ok(folder.read_owner().await?.map(|owner| owner.cluster_id));
+                let name = folder.path.filename().unwrap_or_default().to_owned();
+                let cluster_id = folder.read_owner().await?.map_or(name, |owner| owner.cluster_id);
+                return Ok(Some(OriginKey::Live { cluster_id }));
             }
         }
-        Ok(None)
+        Ok(keeps_versions.then_some(OriginKey::InOldVersions))
     }
 }
 

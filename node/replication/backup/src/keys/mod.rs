@@ -3,11 +3,13 @@
 //! ```text
 //! keys/{version}                                   all keys, for backups of a store with keys in its small state
 //! key-pages/{generation}-{epoch}/{page}/{version}  one page of the keys, for the backups of one lineage
+//! erased-names/{generation}                        what a successor has erased; see `erased_names.rs`
 //! ```
 //!
 //! A store writes its own keys only to the table of its lineage. In all other tables it only erases and rewraps keys.
 
 mod check;
+mod erased_names;
 mod growing;
 mod holders;
 mod older;
@@ -19,9 +21,10 @@ mod versions;
 
 use std::collections::BTreeSet;
 
-pub(crate) use check::{check_keys, restore_keys};
+pub(crate) use check::{check_keys, check_pages, restore_keys};
 use futures::{StreamExt as _, stream};
 pub(crate) use growing::GrowingPages;
+pub use holders::OriginKey;
 use reckon_base::limits;
 use reckon_engine::encryption::{Keyring, MasterKeyId};
 use reckon_engine::engine::StateReader;

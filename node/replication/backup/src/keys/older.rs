@@ -9,10 +9,12 @@ use reckon_engine::encryption::{KeyId, MasterKeyId};
 use reckon_engine::engine::keys::{Key, KeyLookUp as _, Keys};
 use reckon_engine::engine::{ReadError, StateReader};
 
+use super::erased_names::ErasedNames;
 use super::versions::Versions;
 use super::{KeySource, damaged, failed, update_all};
 use crate::error::BackupError;
 use crate::manifest::Manifest;
+use crate::promotion::Stage;
 use crate::repository::Folder;
 
 /// How often a table is read while other members replace it.
@@ -25,8 +27,7 @@ const SUCCESSORS: &str = "successors";
 struct Erasures {
     /// The time of each erasure.
     by_id: BTreeMap<KeyId, u64>,
-    /// The last erased key of each name.
-    by_name: BTreeMap<String, Key>,
+    by_name: ErasedNames,
 }
 
 impl Folder {
@@ -90,13 +91,17 @@ impl Folder {
         let mut needed = BTreeSet::new();
         for predecessor in &succession.predecessors {
             let folder = self.neighbour(&predecessor.cluster_id);
-            let lineages = folder.list_lineages().await?;
-            // After a take-over, that store is open again, and keeps its own keys.
-            let is_reopened = folder.replacement().await?.is_none()
-                && !folder.successors_since(0).await?.is_empty();
-            if !is_reopened {
-                needed.extend(folder.update_tables(lineages, source).await?);
+            match folder.replacement().await? {
+                // After a take-over, that store is open again, and keeps its own keys.
+                None if !folder.successors_since(0).await?.is_empty() => continue,
+                // The names come first, so that no key slips in behind the update of the tables.
+                Some(replacement) if replacement.promotion.stage != Stage::Tidied => {
+                    let names = Erasures::of(&source.reader)?.by_name.since(predecessor.sealed_us);
+                    folder.write_erased_names(replacement.generation, &names).await?;
+                }
+                _ => {}
             }
+            needed.extend(folder.update_tables(folder.list_lineages().await?, source).await?);
         }
         Ok(needed)
     }
@@ -230,13 +235,7 @@ impl Erasures {
             for key in reader.key_page(page)?.keys {
                 let Some(erased_us) = key.erased_us else { continue };
                 erasures.by_id.insert(key.id, erased_us);
-                if erasures
-                    .by_name
-                    .get(&key.name)
-                    .is_none_or(|known| known.renewed && known.erased_us <= key.erased_us)
-                {
-                    erasures.by_name.insert(key.name.clone(), key);
-                }
+                erasures.by_name.add(&key);
             }
         }
         Ok(erasures)
@@ -247,9 +246,8 @@ impl Erasures {
         if let Some(erased_us) = self.by_id.get(&key.id) {
             return Ok(Some(*erased_us));
         }
-        let named = self.by_name.get(&key.name);
-        match named.filter(|named| !named.renewed || named.erased_us > Some(key.created_us)) {
-            Some(named) if reader.key_with_id(key.id)?.is_none() => Ok(named.erased_us),
+        match self.by_name.time_of(key) {
+            Some(erased_us) if reader.key_with_id(key.id)?.is_none() => Ok(Some(erased_us)),
             _ => Ok(None),
         }
     }

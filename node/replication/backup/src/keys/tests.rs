@@ -100,6 +100,22 @@ async fn erased(table: &Versions<'_>) -> Vec<bool> {
 }
 
 #[tokio::test(start_paused = true)]
+async fn late_upload_omits_key_that_successor_erased() {
+    let folder = folder();
+    let source = store(PAGED, 1, &[Create(1, 1), Create(2, 2), Create(3, 3)]);
+    let successor = store(PAGED, 2, &[Create(1, 1), Create(2, 9), Erase(2)]);
+    let mut names = erased_names::ErasedNames::default();
+    successor.reader.key_page(0).unwrap().keys.iter().for_each(|key| names.add(key));
+    folder.write_erased_names(0, &names).await.unwrap();
+    back_up(&folder, &source).await.unwrap();
+    assert_eq!(erased(&first_table(&folder, PAGED, 1)).await, [false, true, false]);
+
+    let reopened = KeySource { lineage: Lineage { generation: 1, epoch: 1 }, ..source };
+    back_up(&folder, &reopened).await.unwrap();
+    assert_eq!(erased(&folder.page(reopened.lineage, 0)).await, [false; 3]);
+}
+
+#[tokio::test(start_paused = true)]
 async fn late_writer_does_not_bring_key_back() {
     for level in [SINGLE, PAGED] {
         let (folder, changes) = (folder(), [Create(1, 1), Erase(1)]);

@@ -1,7 +1,7 @@
 //! Chooses the objects whose contents a check reads.
 //!
 //! The digest of its name gives each object a fixed time in a repeating cycle. A check reads the objects whose time has
-//! come since the previous check. So checks of any frequency cover all objects within a cycle, and need no record.
+//! come since the previous check. So checks of any frequency cover all objects within a cycle.
 
 use reckon_base::limits;
 

@@ -56,7 +56,7 @@ pub(super) async fn run(node: Node, metrics: Metrics) {
         let _ = timeout(limits::KEYS_LOOK_INTERVAL, local.copies_wanted.notified()).await;
         let Some(member) = node.member().filter(|_| node.started().is_ok()) else { continue };
         let keys = local.recent(&member);
-        let mut urls = keys.locations().clone();
+        let mut urls = keys.locations();
         urls.retain(|url| (is_local(url) && !node.is_read_replica()) || member.leads());
         local.copies.lock().retain(|url, _| urls.contains(url));
         running.retain(|url, task| urls.contains(url) && !task.is_finished());
@@ -153,7 +153,10 @@ async fn write_table(
             needed = folder.update_keys(&source, done).await?;
         }
         needed.extend(folder.update_predecessors(&source).await?);
-        let is_versioned = folder.keeps_old_versions(source.reader.keys().revision()).await?;
+        let probe = source.reader.keys().revision();
+        let predecessors = source.reader.succession().predecessors;
+        let soft_deletion = own_node.options().soft_deletion;
+        let is_versioned = folder.keeps_old_versions(probe, &predecessors, soft_deletion).await?;
         Ok(Some(WrittenTable { lineage, needed, is_versioned }))
     };
     // The thread has the timeout, so that it ends before the next attempt begins.

@@ -64,7 +64,7 @@ pub fn describe(keys: &Keys, reports: &[Report]) -> v1::KeyStatusResponse {
         ids.extend(answer.master_keys.keys().cloned());
         problems.extend(answer.problems.iter().map(|problem| format!("{name}: {problem}")));
     }
-    for url in keys.locations() {
+    for url in &keys.locations() {
         let checked = check_location(url, reports, keys.erasure_revision());
         let problem = checked.as_ref().err().map_or_default(ToString::to_string);
         ids.extend(checked.unwrap_or_default());
@@ -107,7 +107,7 @@ fn describe_master(id: String, keys: &Keys, reports: &[Report]) -> v1::MasterKey
             needed_by.insert("future keys".to_owned());
         }
     }
-    for url in keys.locations() {
+    for url in &keys.locations() {
         if may_need(url, reports, &id, newest.as_ref()) {
             needed_by.insert(format!("the backups at {url}"));
         }

@@ -6,14 +6,15 @@ use reckon_backup::run_on_own_thread;
 use reckon_base::limits;
 use reckon_engine::engine::keys::Keys;
 use reckon_engine::engine::{
-    CorruptState, with_inherited_locations, with_restore_time, with_retention_of,
-    with_succession_of,
+    CorruptState, with_inherited_locations, with_origin_locations, with_restore_time,
+    with_retention_of, with_succession_of,
 };
 use reckon_engine::storage::{Checkpoint, FORMAT_VERSION, Identity, Origin, Store};
 use reckon_raft::{Member, PeerNode, new_epoch, restored};
 use tokio::time::timeout;
 
 use super::{FIRST_EPOCH, FIRST_NODE_ID, Node, NodeError};
+use crate::keys::is_local;
 
 /// The action in the errors of a node that cannot save its identity or start its member.
 const BECOME_MEMBER: &str = "become a member";
@@ -34,8 +35,8 @@ pub struct Restored {
 /// How a new store relates to the one that was backed up.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Founding {
-    /// That store may continue beside it.
-    Restore,
+    /// That store may continue beside it. Its backup is at the location `url`.
+    Restore { url: String },
     /// It replaces that store, whose standby this node was at the location `url`.
     Promotion { is_lossless: bool, url: String },
 }
@@ -116,7 +117,7 @@ impl Node {
         if let Some(member) = self.member() {
             return Err(NodeError::already_initialised(member.identity()));
         }
-        if backup.kind == Founding::Restore {
+        if matches!(backup.kind, Founding::Restore { .. }) {
             self.check_no_standby()?;
         }
         let identity = Identity {
@@ -130,16 +131,21 @@ impl Node {
         let mut checkpoint = restored::checkpoint(&backed_up, FIRST_NODE_ID, node, activated)
             .map_err(NodeError::failed(BECOME_MEMBER))?;
         let now_us = (self.environment().clock)();
-        if let Founding::Promotion { is_lossless, url } = kind {
-            let loss_us = (!is_lossless).then_some(now_us);
-            let locations = self.locations_of_source(&backed_up, &origin.cluster_id, url).await;
-            checkpoint.state = with_retention_of(&checkpoint.state, &backed_up.state)
-                .and_then(|it| {
-                    with_succession_of(&it, &backed_up.state, &origin.cluster_id, loss_us)
-                })
-                .and_then(|it| with_inherited_locations(&it, locations?))
-                .map_err(NodeError::failed(BECOME_MEMBER))?;
-        }
+        let inheriting = match kind {
+            Founding::Promotion { is_lossless, url } => {
+                let loss_us = (!is_lossless).then_some(now_us);
+                let locations = self.locations_of_source(&backed_up, &origin.cluster_id, url).await;
+                with_retention_of(&checkpoint.state, &backed_up.state)
+                    .and_then(|it| {
+                        with_succession_of(&it, &backed_up.state, &origin.cluster_id, loss_us)
+                    })
+                    .and_then(|it| with_inherited_locations(&it, locations?))
+            }
+            Founding::Restore { url } => locations_of_origin(&backed_up, url).and_then(|urls| {
+                with_origin_locations(&checkpoint.state, &origin.cluster_id, urls)
+            }),
+        };
+        checkpoint.state = inheriting.map_err(NodeError::failed(BECOME_MEMBER))?;
         checkpoint.state = with_restore_time(&checkpoint.state, now_us)
             .map_err(NodeError::failed(BECOME_MEMBER))?;
         self.assign_and_start(identity, move |store, identity| {
@@ -155,7 +161,7 @@ impl Node {
         source_id: &str,
         followed: String,
     ) -> Result<Vec<String>, CorruptState> {
-        let mut urls = Vec::from_iter(Keys::of_state(&source.state)?.locations().clone());
+        let mut urls = Vec::from_iter(Keys::of_state(&source.state)?.locations());
         // A sole location is the followed one, which the source may reach by another URL.
         if urls.len() == 1 {
             urls.clear();
@@ -203,4 +209,15 @@ impl Node {
         assigning.await.map_err(NodeError::failed(BECOME_MEMBER))?;
         self.start_member(identity, log, false).await.map_err(NodeError::failed(BECOME_MEMBER))
     }
+}
+
+/// The URLs at which the origin of a restored store has backups with keys.
+fn locations_of_origin(origin: &Checkpoint, restored: String) -> Result<Vec<String>, CorruptState> {
+    let mut urls = Vec::from_iter(Keys::of_state(&origin.state)?.locations());
+    // A sole folder is the restored one, which may be mounted elsewhere here.
+    if matches!(&urls[..], [url] if is_local(url)) {
+        urls.clear();
+    }
+    urls.push(restored);
+    Ok(urls)
 }

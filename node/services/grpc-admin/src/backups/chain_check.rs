@@ -4,39 +4,23 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use reckon_backup::{BackupError, Point, Share, choose, verify_share};
+use reckon_backup::{BackupError, Point, choose, verify_share};
 use reckon_base::limits;
+use reckon_member::incarnation::{self, Declared};
 use reckon_raft::Member;
+use reckon_requests::refusals::OrStatus as _;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::sleep;
+use tonic::Status;
 
 use super::BackupsService;
 
 /// Never returns. It has a job slot of its own, so that it delays no increment and refuses no request.
 pub(super) async fn run(service: &BackupsService, member: &Member, url: &str) -> Infallible {
     let apart = BackupsService { jobs: Arc::new(Semaphore::new(1)), ..service.clone() };
-    let clock = &service.node.environment().clock;
-    // The last check of the previous leader is at most this old.
-    let interval_us = limits::INCREMENT_CHAIN_CHECK_INTERVAL.as_secs() * 1_000_000;
-    let mut previous_us = clock().saturating_sub(interval_us);
     loop {
-        let share = Share { previous_us, now_us: clock() };
-        let cluster_id = member.identity().cluster_id.clone();
-        let checking = apart.run_job(
-            url.to_owned(),
-            watch::Sender::default(),
-            move |repository, mut job| async move {
-                let folder = repository.folder(&cluster_id);
-                let selection = choose(&folder, &Point::Latest).await?;
-                match verify_share(&folder, &selection, share, &mut job).await {
-                    Err(damage @ BackupError::Damaged { .. }) => Ok(Some(damage)),
-                    verified => verified.map(|()| None),
-                }
-            },
-        );
-        match checking.await {
-            Ok(None) => previous_us = share.now_us,
-            // The next check repeats this share, because this one has ended at the first damage.
+        match find_damage(&apart, member, url).await {
+            Ok(None) => {}
             Ok(Some(damage)) => {
                 tracing::warn!(%damage, "the continuous backup is damaged, and begins again");
                 service.is_chain_damaged.store(true, Ordering::Relaxed);
@@ -48,4 +32,29 @@ pub(super) async fn run(service: &BackupsService, member: &Member, url: &str) ->
         }
         sleep(limits::INCREMENT_CHAIN_CHECK_INTERVAL).await;
     }
+}
+
+async fn find_damage(
+    service: &BackupsService,
+    member: &Member,
+    url: &str,
+) -> Result<Option<BackupError>, Status> {
+    let own = incarnation::settle(&service.node, member, Declared::Nothing).await.or_status()?;
+    let now_us = (service.node.environment().clock)();
+    let cluster_id = member.identity().cluster_id.clone();
+    let checking = service.run_job(
+        url.to_owned(),
+        watch::Sender::default(),
+        move |repository, mut job| async move {
+            let folder = repository.folder(&cluster_id);
+            // A copy of the store must write nothing there.
+            folder.generation_for(own).await?;
+            let selection = choose(&folder, &Point::Latest).await?;
+            match verify_share(&folder, &selection, now_us, &mut job).await {
+                Err(damage @ BackupError::Damaged { .. }) => Ok(Some(damage)),
+                verified => verified.map(|()| None),
+            }
+        },
+    );
+    checking.await
 }

@@ -183,9 +183,20 @@ async fn lacks_point(
 
 /// The URLs under which a location is registered.
 pub(crate) async fn spellings(member: &Member, url: &str) -> Vec<String> {
-    let (known, url) = (member.reader().keys().locations().clone(), url.to_owned());
+    let (known, url) = (member.reader().keys().locations(), url.to_owned());
     let is_same = move |known: &String| Repository::is_same_location(known, &url);
     member.offload().run(move || known.into_iter().filter(is_same).collect()).await
+}
+
+/// The entries under which a location is registered as that of an origin.
+pub(crate) async fn origin_entries(member: &Member, url: &str) -> Vec<String> {
+    let origins = member.reader().keys().origins();
+    let url = url.to_owned();
+    let selecting = move || {
+        let same = origins.iter().filter(|it| Repository::is_same_location(&it.url, &url));
+        same.map(ToString::to_string).collect()
+    };
+    member.offload().run(selecting).await
 }
 
 /// Registers a backup location. Afterwards this member has applied every erasure that does not reach the location by

@@ -2,7 +2,8 @@
 
 use reckon_api::{Reason, v1};
 use reckon_backup as backup;
-use reckon_backup::{BackupError, Folder, Manifest, Point, Progress, Repository, Selection};
+use reckon_backup::{BackupError, Folder, Job, Manifest, Point, Progress, Repository, Selection};
+use reckon_engine::encryption::Keyring;
 use reckon_engine::storage::{Origin, Standby};
 use reckon_member::node::{Founding, NodeError, Restored};
 use reckon_raft::Member;
@@ -45,7 +46,7 @@ impl BackupsService {
                         find_source(&repository, folder.cluster_id(), &asked.cluster_id).await?;
                 }
                 let selection = backup::choose(&folder, &Point::Latest).await?;
-                backup::check_fetch(&folder, &selection, &keyring, &mut job).await?;
+                backup::check_fetch(&folder, &selection, Some(&keyring), &mut job).await?;
                 Ok(folder.cluster_id().to_owned())
             },
         );
@@ -101,7 +102,10 @@ impl BackupsService {
                 find_source(&repository, &from_cluster_id, &cluster_id).await?
             };
             let mut selection = select(&folder, &point).await?;
-            let bytes = backup::check_fetch(&folder, &selection, &keyring, &mut job).await?;
+            let lacks_master_key = accept_incomplete
+                && note_missing_master_key(&folder, &mut selection, &keyring, &mut job).await;
+            let keyring = (!lacks_master_key).then_some(&keyring);
+            let bytes = backup::check_fetch(&folder, &selection, keyring, &mut job).await?;
             revocations::inherit(&node, &folder, &mut selection).await?;
             selection.check_complete(accept_incomplete)?;
             let point = v1::Backup { bytes, ..describe_backup(selection.id, &selection.manifest) };
@@ -141,6 +145,7 @@ impl BackupsService {
         let node = self.node.clone();
         let new_cluster_id = request.cluster_id.clone();
         let accept_incomplete = request.accept_incomplete;
+        let url = request.url.clone();
         let fetched = self.run_job(request.url, told, move |repository, mut job| async move {
             let folder = find_source(&repository, &from, &new_cluster_id).await?;
             let mut selection = select(&folder, &point).await?;
@@ -150,7 +155,10 @@ impl BackupsService {
                 position = selection.manifest.position,
                 "restoring a backup"
             );
-            let checkpoint = backup::fetch(&folder, &selection, &store, &keyring, &mut job).await?;
+            let lacks_master_key = accept_incomplete
+                && note_missing_master_key(&folder, &mut selection, &keyring, &mut job).await;
+            let keyring = (!lacks_master_key).then_some(&keyring);
+            let checkpoint = backup::fetch(&folder, &selection, &store, keyring, &mut job).await?;
             // After the files, so that it has the revocations of that time too.
             let first_group = revocations::inherit(&node, &folder, &mut selection).await?;
             selection.check_complete(accept_incomplete)?;
@@ -167,7 +175,7 @@ impl BackupsService {
             epoch,
             origin,
             activated: request.activate,
-            kind: Founding::Restore,
+            kind: Founding::Restore { url },
         };
         let founding = self.node.found_restored(&request.cluster_id, &request.volume_id, restored);
         let member = founding.await.or_status()?;
@@ -244,6 +252,21 @@ async fn select(folder: &Folder, point: &Point) -> Result<Selection, BackupError
         }
     }
     Ok(selection)
+}
+
+/// Returns whether this node lacks a master key of the point. The fetch meets any other problem again.
+async fn note_missing_master_key(
+    folder: &Folder,
+    selection: &mut Selection,
+    keyring: &Keyring,
+    job: &mut Job,
+) -> bool {
+    let checked = backup::check_point(folder, selection, Some(keyring), job).await;
+    let Err(BackupError::MasterKey(missing)) = checked else { return false };
+    selection.notices.push(format!(
+        "{missing}: encrypted events cannot be read until you add it, or erase their keys"
+    ));
+    true
 }
 
 fn point_of(requested: Option<v1::restore_request::Point>) -> Result<Point, Status> {

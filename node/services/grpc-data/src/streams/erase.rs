@@ -8,7 +8,7 @@ use reckon_api::{Reason, v1};
 use reckon_base::limits;
 use reckon_engine::engine::FeatureLevel;
 use reckon_engine::engine::keys::{Key, KeyLookUp as _, Keys, RuleTarget};
-use reckon_member::keys::origins::{self, OriginFolder};
+use reckon_member::keys::origins::{self, OriginKey};
 use reckon_member::keys::status::{LocationProblem, check_location, is_versioned};
 use reckon_member::keys::{self, reports};
 use reckon_member::node::Node;
@@ -138,27 +138,37 @@ async fn require_covered(
     Err(Reason::ErasureIncomplete.status(message, [("key", key)]))
 }
 
-/// Fails if a backup location also has the backups from which this store was restored, with the key.
+/// Fails if the backups from which this store was restored may have the key.
 async fn require_no_origin(
     node: &Node,
     member: &Member,
     key: &Key,
     give_up: Instant,
 ) -> Result<(), Status> {
-    let unexamined = |cause: &dyn std::fmt::Display| {
+    let unexamined = |what: &str| {
         let message = format!(
-            "the key is erased, but the backups of this store's origin cannot be examined: {cause}; repeat the request"
+            "the key is erased, but the backups of this store's origin cannot be examined{what}; repeat the request, \
+             or use `reckon key forget-location` if these backups are deleted"
         );
         Reason::ErasureIncomplete.status(message, [("key", &key.name)])
     };
-    let finding = timeout_at(give_up, origins::find_key(node, member, key.id)).await;
-    let found = finding.map_err(|it| unexamined(&it))?.map_err(|it| unexamined(&it))?;
-    let Some(OriginFolder { url, cluster_id }) = found else { return Ok(()) };
-    let message = format!(
-        "the key is erased, but the backups of the store {cluster_id} at {url} still have it; erase it in that store \
-         too, or delete its subfolders except archives/ if this store has replaced it; accept_uncovered leaves it"
-    );
-    Err(Reason::DataUncovered.status(message, [("key", &key.name), ("cluster_id", &cluster_id)]))
+    let finding = timeout_at(give_up, origins::find_key(node, member, key)).await;
+    let Some((url, found)) = finding.map_err(|_elapsed| unexamined(" in time"))? else {
+        return Ok(());
+    };
+    Err(match found {
+        Ok(OriginKey::Live { cluster_id }) => {
+            let message = format!(
+                "the key is erased, but the backups of the store {cluster_id} at {url} still have it; erase it in that \
+                 store too, or delete its subfolders except archives/ if this store has replaced it; accept_uncovered \
+                 leaves it"
+            );
+            Reason::DataUncovered.status(message, [("key", &key.name), ("cluster_id", &cluster_id)])
+        }
+        Ok(OriginKey::InOldVersions) => kept_in_versions(&key.name, &url, 0),
+        Ok(OriginKey::LocationEmpty) => unexamined(&format!(" at {url}: it has no folder")),
+        Err(error) => unexamined(&format!(" at {url}: {error}")),
+    })
 }
 
 fn kept_in_versions(key: &str, url: &str, further: usize) -> Status {
@@ -166,7 +176,8 @@ fn kept_in_versions(key: &str, url: &str, further: usize) -> Status {
     let message = format!(
         "the key is erased, and no other data of its streams is readable, but old versions of objects may keep the key \
          at the backup location {url}{further}; delete these versions, let them expire, or replace and destroy the \
-         master key. The store cannot check that, so confirm it with accept_uncovered"
+         master key. The store cannot check that, so confirm it with accept_uncovered. At Google and Azure, soft \
+         deletion counts too, unless backup.soft_deletion is false"
     );
     Reason::DataUncovered.status(message, [("key", key), ("url", url)])
 }
@@ -203,18 +214,15 @@ async fn wait_for_locations(
     give_up: Instant,
 ) -> Result<(Vec<String>, Vec<String>), Status> {
     let keys = member.reader().keys();
+    let locations = keys.locations();
     loop {
         let reports =
             reports::collect_for_locations(node, member, &keys, std::mem::take(&mut again)).await;
-        let first = keys.locations().iter().find_map(|url| {
+        let first = locations.iter().find_map(|url| {
             Some((url, check_location(url, &reports, keys.erasure_revision()).err()?))
         });
         let Some((url, problem)) = first else {
-            return Ok(keys
-                .locations()
-                .iter()
-                .cloned()
-                .partition(|url| is_versioned(url, &reports)));
+            return Ok(locations.iter().cloned().partition(|url| is_versioned(url, &reports)));
         };
         if !matches!(problem, LocationProblem::Pending(_)) || Instant::now() >= give_up {
             let message = format!(

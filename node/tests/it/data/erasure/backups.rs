@@ -5,14 +5,15 @@ use std::path::{Path, PathBuf};
 
 use reckon_api::{Reason, v1};
 use reckon_node::engine::keys::KeyTable;
-use reckon_testkit::{NodeProcess, Store, eventually, reckon, reckon_fails};
+use reckon_testkit::{NodeProcess, Store, eventually, read_all, reckon, reckon_fails};
 use tempfile::TempDir;
 use tonic::Status;
 
 use super::{
-    SECRET, add_master_key, any_file_contains, assert_only_first_user_erased, files_in, key_status,
-    prepare, refusal, start_with_users,
+    SECRET, add_master_key, any_file_contains, append, assert_only_first_user_erased, files_in,
+    key_status, prepare, refusal, start_with_users,
 };
+use crate::client_calls::event;
 
 /// Makes a backup in a new folder, and returns the folder and its URL.
 pub fn back_up(node: &NodeProcess) -> (TempDir, String) {
@@ -72,9 +73,48 @@ async fn older_backup_does_not_restore_erased_data() {
     restore(&restored, &url).await.unwrap();
     let client = restored.nodes[0].connect();
     assert_only_first_user_erased(&client).await;
-    let answer = client.erase_stream("user-2").await.unwrap();
-    assert!(answer.restored && answer.backup_locations == 0);
+    let refused = client.erase_stream("user-2").await.unwrap_err();
+    assert_eq!(refused.reason(), Some(Reason::DataUncovered), "{refused}");
     assert_eq!(only_table(folder.path()), table);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn erasure_fails_while_origin_is_not_mounted() {
+    let (origin, _client) = start_with_users(1, &[]).await;
+    let (folder, url) = back_up(&origin.nodes[0]);
+    drop(origin);
+    let restored = start_empty(1).await;
+    restore(&restored, &url).await.unwrap();
+    drop(folder);
+    let client = restored.nodes[0].connect();
+    append(&client, "user-new", vec![event("Registered", SECRET)]).await;
+    client.erase_stream("user-new").await.expect("the origin never had this key");
+    let target = Some(v1::erase_request::Target::Key("user-1".to_owned()));
+    let request = v1::EraseRequest { target, accept_uncovered: false };
+    let answer = restored.nodes[0].streams().erase(request).await;
+    assert_eq!(refusal(answer), Some(Reason::ErasureIncomplete));
+
+    assert!(client.forget_key_location(v1::ForgetLocationRequest { url }).await.unwrap().changed);
+    assert!(client.erase_stream("user-1").await.unwrap().restored);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lost_master_key_leaves_plain_streams_restorable() {
+    let (origin, client) = start_with_users(1, &[]).await;
+    append(&client, "invoice-1", vec![event("Placed", "1")]).await;
+    let (_folder, url) = back_up(&origin.nodes[0]);
+    drop(origin);
+    let restored = start_empty(2).await;
+    let node = &restored.nodes[0];
+    let command = ["restore", "--from", &url, "--cluster-id", "restored", "--activate"];
+    assert!(reckon_fails(node, &command).contains("plain streams"));
+    reckon(node, &[&command[..], &["--accept-incomplete"]].concat());
+    restored.ready().await;
+    assert!(reckon(node, &["read", "invoice-1"]).contains("Placed"));
+    assert!(reckon_fails(node, &["read", "user-1"]).contains("master key"));
+
+    add_master_key(node, 1);
+    eventually("the master key is loaded", || async { read_all(node).await.ok() }).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
