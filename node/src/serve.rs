@@ -16,9 +16,11 @@ use futures::TryFutureExt as _;
 use reckon_api::proxy::LEADER_SERVICE;
 use reckon_api::v1;
 use reckon_backup::{BackupError, NewPlace, Repository};
+use reckon_base::budget::Budget;
 use reckon_base::environment::Environment;
 use reckon_base::memory::{MemorySource as _, SystemMemory, Thresholds};
 use reckon_base::metrics::Metrics;
+use reckon_base::offload::Offload;
 use reckon_base::supervise::supervise;
 use reckon_base::{limits, task};
 use reckon_engine::engine::FeatureLevel;
@@ -41,6 +43,7 @@ use reckon_requests::{pipeline, routes};
 use reckon_setup::{exposure, repair};
 use tokio::net::TcpListener;
 use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tonic_health::ServingStatus;
@@ -108,6 +111,11 @@ async fn serve(
     let environment = Environment {
         dial: Arc::new(security.clone()),
         memory: Arc::new(memory),
+        budget: Budget::new(match config.limits.budget_bytes {
+            0 => memory_limit / 8 * limits::BUDGET_MEMORY_EIGHTHS,
+            bytes => bytes,
+        }),
+        offload: Offload::pool_within(memory_limit),
         raft_runtime: Some(raft.clone()),
         ..Environment::system()
     };
@@ -122,17 +130,19 @@ async fn serve(
     let options = |disk| {
         node_options(&config, &metrics, environment, security, found.discovery, disk, memory_limit)
     };
-    let opening = open_node(&config, locations, memory_limit, options, upkeep.clone());
-    let node = tokio::select! {
+    // `stop` ends the service of clients; `closed` ends that of peers and probes, once Raft has stopped.
+    let stop = CancellationToken::new();
+    let closed = CancellationToken::new();
+    let peers = |node| raft.spawn(server::peers(peer_port, node, archives.clone(), closed.clone()));
+    let opening = create_node(&config, locations, memory_limit, options, upkeep.clone())
+        .and_then(|node| open_node(node, peers, &closed));
+    let (node, peers) = tokio::select! {
         opened = opening.or_else(|error| give_up_volume(lost, error)) => opened?,
         // No request was served yet; the next start replays the log again.
         () = signals.received() => return Ok(()),
     };
     drop(starting);
 
-    // `stop` ends the service of clients; `closed` ends that of peers and probes, once Raft has stopped.
-    let stop = CancellationToken::new();
-    let closed = CancellationToken::new();
     let probes = NodeProbes::new(node.clone());
     let http = tokio::spawn(http::serve(
         console.and_then(|options| console::pages(&config, options)).unwrap_or_default(),
@@ -141,8 +151,6 @@ async fn serve(
         Arc::new(probes.clone()),
         closed.clone(),
     ));
-    let peers =
-        raft.spawn(server::peers(peer_port, node.clone(), archives.clone(), closed.clone()));
     reckon_member::keys::folder::watch(&config.encryption.master_keys_dir, &node, &metrics).await;
     let (health, health_service) = tonic_health::server::health_reporter();
     let clients = tokio::spawn(server::clients(
@@ -200,7 +208,7 @@ fn close_locations(locations: &[Repository], store: &Store) {
     }
 }
 
-async fn open_node(
+async fn create_node(
     config: &Config,
     locations: Vec<Repository>,
     memory: u64,
@@ -214,15 +222,34 @@ async fn open_node(
         .context("the data folder cannot record that it is secured")?;
     close_locations(&locations, &store);
     options.member.log.is_copy = new_place.is_some();
-    let node = Node::open(options, store, upkeep).await.context("the node cannot start")?;
-    check_role(&node)?;
-    reckon_member::fitness::warn_if_moved(&node);
+    let node = Node::new(options, store, upkeep);
     *node.keys().new_place.lock() = new_place;
     Ok(node)
 }
 
+/// The task of a gRPC server.
+type ServerTask = JoinHandle<anyhow::Result<()>>;
+
+/// Opens a node beside its server for peers, which `closed` ends.
+async fn open_node(
+    node: Node,
+    serve_peers: impl FnOnce(Node) -> ServerTask,
+    closed: &CancellationToken,
+) -> anyhow::Result<(Node, ServerTask)> {
+    let peers = serve_peers(node.clone());
+    if let Err(error) = node.open().await {
+        // The server would keep the volume locked, which may have to be set aside.
+        closed.cancel();
+        let _ = tokio::time::timeout(limits::CONNECTIONS_CLOSE_TIMEOUT, peers).await;
+        return Err(error).context("the node cannot start");
+    }
+    check_role(&node)?;
+    reckon_member::fitness::warn_if_moved(&node);
+    Ok((node, peers))
+}
+
 /// Always fails, so that the status of the pod shows the damage. `lost` is `None` without an operator.
-async fn give_up_volume(lost: Option<LostCatalogue>, error: anyhow::Error) -> anyhow::Result<Node> {
+async fn give_up_volume<T>(lost: Option<LostCatalogue>, error: anyhow::Error) -> anyhow::Result<T> {
     let Some(lost) = lost.filter(|_| repair::has_lost_catalogue(&error)) else { return Err(error) };
     write_termination_message(&format!("{error:#}"));
     let Some(name) = lost.set_aside().await else { return Err(error) };
@@ -389,8 +416,14 @@ fn node_options(
             .then(|| millis(config.replica.lag_ms_max)),
         discovery,
         continuous_backup_url: backup.map(|backup| backup.continuous_url.clone()),
+        soft_deletion: if config.backup.soft_deletion {
+            reckon_backup::SoftDeletion::Possible
+        } else {
+            reckon_backup::SoftDeletion::Off
+        },
         promotion_quiet_time: promotion_quiet_time(),
         simulated_location: None,
+        scrub_interval: millis(config.storage.scrub_interval_ms),
         member: member::Options {
             disk,
             log: log::Options {
@@ -457,7 +490,6 @@ fn server_options(config: &Config, archives: Option<Repository>) -> server::Opti
         requests: pipeline::Options {
             request_timeout: Duration::from_millis(config.limits.request_timeout_ms),
             appends_in_flight_max: config.limits.appends_in_flight_max,
-            reads_in_flight_max: config.limits.reads_in_flight_max,
             condition_work_max: config.limits.condition_work_max,
         },
         data: server::DataOptions {

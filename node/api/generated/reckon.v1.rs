@@ -6060,7 +6060,7 @@ pub struct StatusResponse {
     /// The digest of the contents at `seal`, in hexadecimal. All replicas have the same digest at the same seal.
     #[prost(string, tag = "25")]
     pub digest: ::prost::alloc::string::String,
-    /// Damaged files that are being fetched again from another member.
+    /// Damaged files that are not repaired yet.
     #[prost(string, repeated, tag = "26")]
     pub fenced_files: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
     /// The last seals including `seal`, at most 16, the oldest first. They allow replicas to be compared that are a few
@@ -6131,6 +6131,33 @@ pub struct StatusResponse {
     /// appends. Nodes before version 0.2.5 never set it.
     #[prost(bool, tag = "50")]
     pub cannot_forward: bool,
+    /// Set on a member and on a standby, from version 0.3.0 on.
+    #[prost(message, optional, tag = "51")]
+    pub scrub: ::core::option::Option<ScrubStatus>,
+}
+/// The scrubber of a node reads all its sealed files in passes, and compares them with their digests.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ScrubStatus {
+    /// When the last complete pass ended, in microseconds since 1970 UTC. 0: none is complete yet.
+    #[prost(uint64, tag = "1")]
+    pub completed_us: u64,
+    /// The time since then. Without a complete pass: the time since the first one began.
+    #[prost(uint64, tag = "2")]
+    pub age_ms: u64,
+    /// The time within which each file should be read: the setting `storage.scrub_interval_ms`.
+    #[prost(uint64, tag = "3")]
+    pub interval_ms: u64,
+    /// `age_ms` exceeds `interval_ms`.
+    #[prost(bool, tag = "4")]
+    pub is_overdue: bool,
+    /// The size of the files of the running pass, and the part that it has read. 0: no pass is running.
+    #[prost(uint64, tag = "5")]
+    pub bytes_total: u64,
+    #[prost(uint64, tag = "6")]
+    pub bytes_done: u64,
+    /// When a damaged file was last found or repaired on this volume, in microseconds since 1970 UTC. 0: never.
+    #[prost(uint64, tag = "7")]
+    pub damage_us: u64,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BackupAttempts {
@@ -8064,7 +8091,7 @@ pub struct RestoreRequest {
     #[prost(bool, tag = "8")]
     pub activate: bool,
     /// Restores a point that may lack requested events, or revocations that the location has lost. Otherwise such a point
-    /// is refused with BACKUP_INCOMPLETE.
+    /// is refused with BACKUP_INCOMPLETE. Also restores a point whose master key the node lacks, instead of KEY_UNAVAILABLE.
     #[prost(bool, tag = "9")]
     pub accept_incomplete: bool,
     /// Selects a point: a backup, or an increment of a continuous backup. A state between two points is not available. The
@@ -13307,6 +13334,26 @@ pub struct FetchFileResponse {
     pub chunk: ::prost::bytes::Bytes,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadBlocksRequest {
+    #[prost(message, optional, tag = "1")]
+    pub envelope: ::core::option::Option<Envelope>,
+    /// The call is refused with NOT_READY if the receiver has no sealed file with this name.
+    #[prost(string, tag = "2")]
+    pub name: ::prost::alloc::string::String,
+    /// Where to begin in the file.
+    #[prost(uint64, tag = "3")]
+    pub offset: u64,
+    /// The size of the range: at most 1 MiB.
+    #[prost(uint64, tag = "4")]
+    pub bytes: u64,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReadBlocksResponse {
+    /// It has the requested size. Missing and unreadable bytes are zeros.
+    #[prost(bytes = "bytes", tag = "1")]
+    pub chunk: ::prost::bytes::Bytes,
+}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct GetCheckpointRequest {
     #[prost(message, optional, tag = "1")]
     pub envelope: ::core::option::Option<Envelope>,
@@ -13737,6 +13784,25 @@ pub mod peer_client {
                 )
                 .await
         }
+        /// Returns a range of a sealed file without any check: also of a damaged file, and while this member repairs its own
+        /// files before its start. The caller checks each block. Members before release 0.3.0 lack this call.
+        pub async fn read_blocks(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReadBlocksRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadBlocksResponse>,
+            tonic::Status,
+        > {
+            let request = request.into_request().map(crate::calls::codec::outgoing);
+            crate::calls::client::decode(
+                crate::calls::client::unary(
+                        &mut self.inner,
+                        request,
+                        "/reckon.v1.Peer/ReadBlocks",
+                    )
+                    .await?,
+            )
+        }
         /// Returns this member's checkpoint. A member with damaged files uses it to find intact copies.
         pub async fn get_checkpoint(
             &mut self,
@@ -13951,6 +14017,15 @@ pub mod peer_server {
             &self,
             request: tonic::Request<super::FetchFileRequest>,
         ) -> std::result::Result<tonic::Response<Self::FetchFileStream>, tonic::Status>;
+        /// Returns a range of a sealed file without any check: also of a damaged file, and while this member repairs its own
+        /// files before its start. The caller checks each block. Members before release 0.3.0 lack this call.
+        async fn read_blocks(
+            &self,
+            request: tonic::Request<super::ReadBlocksRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReadBlocksResponse>,
+            tonic::Status,
+        >;
         /// Returns this member's checkpoint. A member with damaged files uses it to find intact copies.
         async fn get_checkpoint(
             &self,
@@ -14209,6 +14284,9 @@ pub mod peer_server {
                             &self.inner,
                             |it, req| T::fetch_file(it, req),
                         )
+                }
+                "/reckon.v1.Peer/ReadBlocks" => {
+                    settings.unary(req, &self.inner, |it, req| T::read_blocks(it, req))
                 }
                 "/reckon.v1.Peer/GetCheckpoint" => {
                     settings

@@ -205,6 +205,8 @@ crate::wire_messages! {
     ReadAllResponse,
     ReadArchiveRequest,
     ReadArchiveResponse,
+    ReadBlocksRequest,
+    ReadBlocksResponse,
     ReadFencedRequest,
     ReadFencedResponse,
     ReadIndexRequest,

@@ -1,9 +1,32 @@
 //! Reads text files in UTF-8 or UTF-16, with or without a byte order mark: Windows programs add the mark, and
 //! PowerShell writes UTF-16.
 
+use std::fs::File;
 use std::io::{self, BufRead, Read};
+use std::path::Path;
 
 use encoding_rs_io::{DecodeReaderBytes, DecodeReaderBytesBuilder};
+
+/// The most bytes of an input that is read whole. The largest valid one is a snapshot of 8 MiB that is saved as UTF-16.
+pub const INPUT_BYTES_MAX: u64 = 17 << 20;
+
+/// Reads a complete input. Fails as soon as it exceeds [`INPUT_BYTES_MAX`], because it may be a wrong file or endless.
+pub fn read_bytes(input: impl Read) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    if input.take(INPUT_BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > INPUT_BYTES_MAX {
+        let message = format!(
+            "the input is larger than {} MiB, the maximum of any value, key or setting; check that it is the right file",
+            INPUT_BYTES_MAX >> 20
+        );
+        return Err(io::Error::new(io::ErrorKind::FileTooLarge, message));
+    }
+    Ok(bytes)
+}
+
+/// Like [`read_bytes`], for the file at a path.
+pub fn read_file(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
+    read_bytes(File::open(path)?)
+}
 
 /// Converts a text to UTF-8 according to its byte order mark, and removes the mark. A text without a mark is not
 /// changed.
@@ -11,11 +34,9 @@ pub fn decoded<R: Read>(input: R) -> DecodeReaderBytes<R, Vec<u8>> {
     DecodeReaderBytesBuilder::new().utf8_passthru(true).strip_bom(true).build(input)
 }
 
-/// Reads a complete text. For an unsupported encoding, the error names the probable encoding.
+/// Reads a complete text like [`read_bytes`]. For an unsupported encoding, the error names the probable encoding.
 pub fn read(input: impl Read) -> io::Result<String> {
-    let mut bytes = Vec::new();
-    decoded(input).read_to_end(&mut bytes)?;
-    utf8(bytes)
+    utf8(read_bytes(decoded(input))?)
 }
 
 /// Converts a text to UTF-8 and removes all byte order marks, also those of files that were joined. For keys,
@@ -107,6 +128,16 @@ fn utf8(bytes: Vec<u8>) -> io::Result<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn input_is_read_only_up_to_the_limit() {
+        let mut large = io::repeat(b'a').take(2 * INPUT_BYTES_MAX);
+        let error = read(&mut large).unwrap_err().to_string();
+        assert!(error.contains("larger than 17 MiB"), "{error}");
+        assert!(large.limit() > INPUT_BYTES_MAX / 2, "the rest is not read");
+        let largest = read_bytes(io::repeat(0).take(INPUT_BYTES_MAX)).unwrap();
+        assert_eq!(largest.len() as u64, INPUT_BYTES_MAX);
+    }
 
     #[test]
     fn only_texts_without_content_are_blank() {

@@ -58,6 +58,7 @@ pub fn generate_reckon(compiler: &Compiler, out: &Path) -> Result<()> {
 }
 
 pub fn generate_kurrentdb(compiler: &Compiler, out: &Path) -> Result<()> {
+    fs::write(out.join("descriptors.bin"), compiler.encode_file_descriptor_set())?;
     let descriptors = compiler.file_descriptor_set();
     builder(out).include_file("protocol.rs").compile_fds(descriptors.clone())?;
     OUTSIDE_API.rewrite_methods(out)?;

@@ -163,6 +163,16 @@ pub const DIGEST_CHECK_READ_ATTEMPTS: u32 = 300;
 /// A store keeps the checksums of all compared runs in memory, and those of record files while it has at most so many.
 /// These take 32 MiB, and cover 8 GiB in blocks of 2 KiB.
 pub const KEPT_CHECKSUMS_MAX: usize = 4 << 20;
+/// The unit in which a disk fails, and the alignment of direct reads, in bytes.
+pub const DISK_PAGE_BYTES: usize = 4 << 10;
+/// Bytes of one read of the scrubber. Their hash takes at most a millisecond.
+pub const SCRUB_STEP_BYTES: usize = 64 * DISK_PAGE_BYTES;
+/// If a read of the scrubber fails so many times in a row, its file counts as damaged.
+pub const SCRUB_READ_ATTEMPTS: u32 = 5;
+/// Bytes of a damaged file that one step of its rebuild checks.
+pub const REBUILD_STEP_BYTES: u64 = 4 << 20;
+/// Most bytes that a rebuild requests from another member in one call.
+pub const REBUILD_REQUEST_BYTES_MAX: u64 = 1 << 20;
 
 /// Adjacent small record files are merged up to this size, in bytes. It keeps the number of files low in a large
 /// store, and each file small enough to be rewritten or fetched quickly.
@@ -190,9 +200,21 @@ pub const READ_PAGE_EVENTS_MAX: usize = 1_000;
 /// one event.
 pub const READ_PAGE_BYTES_MAX: usize = 1 << 20;
 
-/// Most records and index entries that one call of a read examines before it returns what it has found. It
-/// bounds the time of a call when the filter excludes most events.
-pub const READ_PAGE_WORK_MAX: usize = 10_000;
+/// The [work](crate::engine::PageWork) after which a page of any scan ends, in steps of expressions. They take about
+/// 50 ms. The last event of the page may exceed this limit.
+pub const PAGE_STEPS_MAX: u64 = 500_000;
+
+/// The examination of a small record or an index entry counts as this many steps.
+pub const RECORD_STEPS: u64 = 50;
+
+/// The decryption of an event counts as this many steps, besides its bytes.
+pub const DECRYPTION_STEPS: u64 = 10;
+
+/// Bytes of JSON that are parsed in the time of one step.
+pub const PARSED_BYTES_PER_STEP: usize = 8;
+
+/// The small records and index entries that use up the work of a page.
+pub const READ_PAGE_WORK_MAX: usize = (PAGE_STEPS_MAX / RECORD_STEPS) as usize;
 
 /// Most records that a read takes from a layer at once. Apply waits while a read holds the engine's lock on
 /// the active overlay; this many records take well under a millisecond.
@@ -271,10 +293,10 @@ pub const CONDITIONS_KEPT_MAX: usize = 32;
 /// Most streams on a page of a list; also the default.
 pub const LIST_PAGE_STREAMS_MAX: usize = 1_000;
 
-/// Most pages in which a call that reads no events searches for a removed one.
+/// Most pages in which a call that reads no events searches for a removed one, or for the last remaining one.
 pub const HIDDEN_SEARCH_PAGES_MAX: usize = 16;
 
-/// This many bytes of a record count as one record towards the work of such a search, or of the survey.
+/// This many bytes of a record count as one record towards the work of a page, or of the survey.
 pub const SEARCH_BYTES_PER_WORK: usize = 2 << 10;
 
 /// Most removed streams and records that one step of the survey reads.

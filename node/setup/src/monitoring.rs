@@ -77,7 +77,7 @@ impl Watcher {
 }
 
 fn read(file: &Path) -> Result<Monitoring, String> {
-    match std::fs::read(file) {
+    match text::read_file(file) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Monitoring::default()),
         Err(error) => Err(error.to_string()),
         Ok(bytes) => parse(&bytes),

@@ -4,6 +4,7 @@
 
 mod aggregates;
 mod backup;
+mod budget;
 mod causation;
 mod client_calls;
 mod clients;
@@ -32,6 +33,7 @@ mod read_replicas;
 mod readers;
 mod remediation;
 mod scavenges;
+mod scrub;
 mod sealed_state;
 mod security;
 mod snapshots;

@@ -140,7 +140,7 @@ async fn large_requests_are_answered_up_to_their_limit() {
 
 #[tokio::test]
 async fn items_take_slots_until_their_call_ends() {
-    let (store, _client) = one_node(&["limits.reads_in_flight_max=1"]).await;
+    let (store, _client) = one_node(&["limits.budget_bytes=1"]).await;
     let node = &store.nodes[0];
     let mut call = open(node).await;
     let outcome = || async { reason(read_alone(node, read_of("absent")).await) };

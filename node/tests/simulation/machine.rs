@@ -10,6 +10,7 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::{TryStreamExt as _, stream};
 use object_store::memory::InMemory;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use parking_lot::Mutex;
@@ -34,6 +35,7 @@ use reckon_node::service::{pipeline, server};
 use reckon_node::storage::{self, Identity, Store};
 use reckon_node::{formation, log, shutdown};
 use tokio::runtime::Handle;
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
@@ -57,6 +59,8 @@ pub const DISK_MARGIN_BYTES: u64 = 1 << 20;
 const CHECKPOINT_MESSAGE_BYTES: usize = 2 << 10;
 /// The cache for blocks of sealed files. It has few blocks, so that most reads use the volume.
 const BLOCK_CACHE_BYTES: u64 = 64 << 10;
+/// Short, so that a run has several passes of the scrubber.
+const SCRUB_INTERVAL: Duration = Duration::from_secs(8);
 /// Within this time, a leader that requests the versions of all members has their answers.
 const VERSION_ANSWER_MAX: Duration = Duration::from_secs(6);
 /// How long a stopping node waits for running requests.
@@ -420,14 +424,16 @@ impl Machines {
             begun.shutdown();
             store.assign(reused_identity)?;
         }
-        let node = Node::open(options, store, Handle::current()).await?;
+        let node = Node::new(options, store, Handle::current());
+        let peers = self.serve_peers(name, &node, stop.clone());
+        node.open().await?;
         if let Some(damage) = node.store().log_damage().filter(|_| !has_wrong_folder) {
             anyhow::bail!("no fault explains this: {damage}");
         }
         let at = turmoil::sim_elapsed().unwrap_or_default();
         trace::record(at, name, Kind::Started, 0);
         self.with(name, |machine| machine.node = Some(node.clone()));
-        let serving = self.serve(name, node.clone(), stop.clone());
+        let serving = self.serve(name, node.clone(), peers, stop.clone());
         tokio::select! {
             biased;
             served = serving => served,
@@ -440,9 +446,25 @@ impl Machines {
         }
     }
 
-    async fn serve(&self, name: &str, node: Node, stop: CancellationToken) -> anyhow::Result<()> {
-        let peer_port = listen(name, PEER_PORT).await?;
-        let peers = server::peers(peer_port, node.clone(), self.archives.clone(), stop.clone());
+    /// The port refuses connections until the server accepts them.
+    fn serve_peers(
+        &self,
+        name: &str,
+        node: &Node,
+        stop: CancellationToken,
+    ) -> JoinHandle<anyhow::Result<()>> {
+        let name = name.to_owned();
+        let peer_port = stream::once(async move { listen(&name, PEER_PORT).await }).try_flatten();
+        tokio::spawn(server::peers(peer_port, node.clone(), self.archives.clone(), stop))
+    }
+
+    async fn serve(
+        &self,
+        name: &str,
+        node: Node,
+        peers: JoinHandle<anyhow::Result<()>>,
+        stop: CancellationToken,
+    ) -> anyhow::Result<()> {
         let (_reporter, health) = tonic_health::server::health_reporter();
         let clients = server::clients(
             listen(name, CLIENT_PORT).await?,
@@ -453,7 +475,6 @@ impl Machines {
                 requests: pipeline::Options {
                     request_timeout: Duration::from_secs(5),
                     appends_in_flight_max: 100,
-                    reads_in_flight_max: 100,
                     condition_work_max: 100_000,
                 },
                 health: HEALTH,
@@ -473,7 +494,7 @@ impl Machines {
             let expect = u32::try_from(self.expect.len())?;
             tokio::spawn(formation::form(node, discovery, expect, None));
         }
-        let (peers, clients) = tokio::join!(tokio::spawn(peers), tokio::spawn(clients));
+        let (peers, clients) = tokio::join!(peers, tokio::spawn(clients));
         peers??;
         clients??;
         std::future::pending().await
@@ -516,8 +537,10 @@ impl Machine {
         Ok(node::Options {
             replica_lag_max: None,
             continuous_backup_url: None,
+            soft_deletion: reckon_backup::SoftDeletion::Off,
             promotion_quiet_time: reckon_base::limits::PROMOTION_QUIET_TIME,
             simulated_location: None,
+            scrub_interval: SCRUB_INTERVAL,
             name: self.name.clone(),
             pod_uid: String::new(),
             client_address: format!("{}:{CLIENT_PORT}", self.name),
@@ -617,6 +640,12 @@ impl Machine {
             dial: Arc::new(SimulatedDial::with_losses(&self.name, Arc::clone(&self.losses))),
             offload: self.offload(|disk| disk.files_hang_until),
             memory: Arc::new(ConstantMemory),
+            // With the smaller one, all pages are small.
+            budget: reckon_base::budget::Budget::new(if seed.is_multiple_of(2) {
+                6_000_000
+            } else {
+                1 << 30
+            }),
             keyring: self.keyring.clone(),
             random: Arc::new(move |bytes: &mut [u8]| bytes.fill_with(|| secrets.lock().random())),
         }

@@ -1,10 +1,13 @@
 //! Encodes and decodes messages by functions that only the crate of the message compiles.
 
 use std::marker::PhantomData;
+use std::pin::pin;
 
 use bytes::{Buf as _, Bytes};
+use futures::{FutureExt as _, stream};
+use http_body_util::BodyExt as _;
 use tonic::Status;
-use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
+use tonic::codec::{BufferSettings, Codec, DecodeBuf, Decoder, EncodeBody, EncodeBuf, Encoder};
 
 use crate::connect::limits::MESSAGE_BUFFER_BYTES_MIN;
 
@@ -22,6 +25,15 @@ pub struct Outgoing(Box<dyn Encode>);
 
 pub fn outgoing(message: impl Encode) -> Outgoing {
     Outgoing(Box::new(message))
+}
+
+/// Encodes messages as gRPC frames them, into a buffer of their own.
+pub fn frame_messages(messages: Vec<Outgoing>) -> Result<Bytes, Status> {
+    let encoder = Direction(Messages::One, PhantomData);
+    let messages = stream::iter(messages.into_iter().map(Ok));
+    let mut body = pin!(EncodeBody::new_client(encoder, messages, None, None));
+    let frame = body.frame().now_or_never().flatten().transpose()?;
+    Ok(frame.and_then(|frame| frame.into_data().ok()).unwrap_or_default())
 }
 
 /// Implements [`Encode`] and [`Decode`] for messages of `prost`.

@@ -183,7 +183,7 @@ fn read(path: &Path) -> Result<HeaderValue, TokenError> {
     let unusable = |problem: &dyn fmt::Display| TokenError::Source {
         message: format!("the token file {} cannot be used: {problem}", path.display()),
     };
-    let bytes = std::fs::read(path).map_err(|error| unusable(&error))?;
+    let bytes = crate::text::read_file(path).map_err(|error| unusable(&error))?;
     if bytes.first() == Some(&BINARY_FORM) {
         return Err(unusable(&"it has the binary form; create the token without --binary"));
     }

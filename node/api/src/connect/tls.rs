@@ -282,7 +282,8 @@ fn unusable(what: &str, problem: &dyn fmt::Display) -> TlsError {
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, TlsError> {
-    let saved = std::fs::read(path).map_err(|error| unusable(&path.to_string_lossy(), &error))?;
+    let saved =
+        crate::text::read_file(path).map_err(|error| unusable(&path.to_string_lossy(), &error))?;
     Ok(crate::text::unmarked(&saved))
 }
 

@@ -38,6 +38,31 @@ fn secrets_in_wrong_places_are_not_printed() {
 }
 
 #[test]
+fn wrong_large_file_is_refused_by_its_size() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("wrong");
+    std::fs::File::create(&path).unwrap().set_len(200_000_000).unwrap();
+    let file = path.to_str().unwrap();
+    let content = format!("@{file}");
+    for arguments in [
+        &["append", "s", "--type", "T", "--data", &content] as &[&str],
+        &["append", "s", "--type", "T", "--data", "-"],
+        &["append", "s", "--type", "T", "--data", "1", "--metadata", &content],
+        &["read", "s", "--ca-file", file],
+        &["read", "s", "--token-file", file],
+        &["subscription", "create", "--file", file],
+        &["token", "inspect", file],
+    ] {
+        let mut command = reckon();
+        command.args(arguments).env("RECKON_ENDPOINTS", unused_address());
+        let (code, _, stderr) = ended(command.stdin(std::fs::File::open(&path).unwrap()));
+        assert_eq!(code, 2, "{arguments:?}: {stderr}");
+        assert!(stderr.contains("larger than 17 MiB"), "{arguments:?}: {stderr}");
+        assert!(stderr.contains("wrong") || stderr.contains("standard input"), "{stderr}");
+    }
+}
+
+#[test]
 fn usage_errors_exit_with_2() {
     for arguments in [
         &["fly"] as &[&str],

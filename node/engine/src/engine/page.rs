@@ -188,6 +188,23 @@ impl RecordedEvent {
         Self { encrypted: self.encrypted.clone(), ..changed }
     }
 
+    /// A copy that keeps no record in memory. It lacks the data and the metadata that exceed a number of bytes.
+    #[must_use]
+    pub fn outline(&self, field_bytes_max: usize) -> Self {
+        let mut draft = EventDraft::from(&self.event());
+        for field in [&mut draft.data, &mut draft.metadata] {
+            if field.len() > field_bytes_max {
+                *field = &[];
+            }
+        }
+        let mut outline = self.with_draft(&draft);
+        outline.encrypted = self.encrypted.as_ref().map(|stored| {
+            let record = outline.record.clone();
+            Arc::new(Encrypted { record, span: outline.span, key: Arc::clone(&stored.key) })
+        });
+        outline
+    }
+
     /// Copies a plain event out of a much larger record. A page of single events would keep all their records in memory.
     pub(super) fn detached(self) -> Self {
         let is_small_part =

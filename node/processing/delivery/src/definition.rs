@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use prost::Message as _;
 use reckon_api::v1;
-use reckon_engine::engine::{ReadError, RecordedEvent, StateReader, SubscriptionState};
+use reckon_engine::engine::{PageWork, ReadError, RecordedEvent, StateReader, SubscriptionState};
 use reckon_engine::filter::key::KeyExpression;
 use reckon_engine::filter::selector::{Selector, SelectorError, SelectorKind};
 use reckon_engine::filter::{FilterError, check_constants};
@@ -12,6 +12,14 @@ use reckon_engine::filter::{FilterError, check_constants};
 use crate::dispatch::Offered;
 use crate::group::GroupSettings;
 use crate::source::{Source, Start};
+
+/// The first events of a page with their keys.
+#[derive(Debug)]
+pub struct Offers {
+    pub offers: Vec<Offered<RecordedEvent>>,
+    /// The position of the first event that is left out.
+    pub rest_from: Option<u64>,
+}
 
 /// The definition of a subscription with its compiled expressions.
 #[derive(Debug)]
@@ -104,11 +112,12 @@ impl Definition {
         &self,
         event: RecordedEvent,
         reader: &StateReader,
+        work: &mut PageWork,
     ) -> Result<Offered<RecordedEvent>, ReadError> {
         let key = match (self.group, &self.key) {
             (Some(group), _) if group.strategy.is_pinned() => group.key(&event, reader)?,
             (_, None) => event.stream_id().into(),
-            (_, Some(expression)) => expression.key(&event).into(),
+            (_, Some(expression)) => expression.key(&event, work).into(),
         };
         Ok(Offered {
             position: event.position,
@@ -126,6 +135,44 @@ impl Definition {
         position: u64,
         reader: &StateReader,
     ) -> Result<Option<Offered<RecordedEvent>>, ReadError> {
-        Source::event_at(reader, position)?.map(|event| self.to_offer(event, reader)).transpose()
+        let event = Source::event_at(reader, position)?;
+        event.map(|event| self.to_offer(event, reader, &mut PageWork::default())).transpose()
+    }
+
+    /// Like [`Self::to_offer`], for the first events of a page, until their keys have spent the work of a page.
+    pub fn to_offers(
+        &self,
+        events: Vec<RecordedEvent>,
+        reader: &StateReader,
+    ) -> Result<Offers, ReadError> {
+        let mut offers = Vec::with_capacity(events.len());
+        let mut work = PageWork::default();
+        for event in events {
+            if work.is_spent() {
+                return Ok(Offers { offers, rest_from: Some(event.position) });
+            }
+            offers.push(self.to_offer(event, reader, &mut work)?);
+        }
+        Ok(Offers { offers, rest_from: None })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use reckon_engine::engine::AllRead;
+
+    use super::*;
+    use crate::health::tests::subscription;
+    use crate::source::tests::{COSTLY, store};
+
+    #[test]
+    fn costly_keys_leave_events_for_later() {
+        let reader = store(&[200; 40]);
+        let key = Some(KeyExpression::compile(COSTLY).unwrap());
+        let definition = Definition { key, ..Definition::of(&subscription("true")).unwrap() };
+        let events = reader.read_all(&AllRead::default()).unwrap().events;
+        let Offers { offers, rest_from } = definition.to_offers(events, &reader).unwrap();
+        assert!(!offers.is_empty());
+        assert_eq!(rest_from, Some(offers.len() as u64));
     }
 }

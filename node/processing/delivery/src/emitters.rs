@@ -6,6 +6,7 @@ use std::sync::{Arc, Weak};
 
 use prost::Message as _;
 use reckon_api::v1;
+use reckon_base::budget::Budget;
 use reckon_base::metrics::Metrics;
 use reckon_base::supervise::supervise;
 use reckon_base::task;
@@ -32,6 +33,7 @@ pub struct Emitters(Arc<Shared>);
 #[derive(Debug)]
 struct Shared {
     member: Arc<Member>,
+    budget: Budget,
     interests: Interests,
     recorder: Recorder,
     metrics: Metrics,
@@ -82,8 +84,9 @@ impl Emitters {
         let recorder = Recorder::start(member.proposer().clone(), metrics.clone());
         let leading = Mutex::default();
         let unparking = parking_lot::Mutex::default();
-        let emitters =
-            Self(Arc::new(Shared { member, interests, recorder, metrics, leading, unparking }));
+        let budget = node.environment().budget.clone();
+        let shared = Shared { member, budget, interests, recorder, metrics, leading, unparking };
+        let emitters = Self(Arc::new(shared));
         let watcher = emitters.clone();
         task::spawn(supervise("emitters", emitters.0.metrics.clone(), move || {
             stop_when_leadership_changes(node.clone(), watcher.clone())
@@ -120,6 +123,7 @@ impl Emitters {
         let context = Context {
             reader: member.reader(),
             offload: member.offload().clone(),
+            budget: self.0.budget.clone(),
             interests: self.0.interests.clone(),
             recorder: self.0.recorder.clone(),
             proposer: member.proposer().clone(),

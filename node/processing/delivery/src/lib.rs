@@ -1,6 +1,7 @@
 //! Delivery of committed events to followers and to the consumers of subscriptions: selects events, reads them,
 //! notifies waiting tasks about new ones, and distributes the events of a subscription among its consumers.
 
+pub mod buffered;
 mod copies;
 pub mod definition;
 pub mod dispatch;

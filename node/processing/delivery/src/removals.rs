@@ -4,8 +4,8 @@ use std::ops::Range;
 
 use reckon_api::v1;
 use reckon_engine::engine::{
-    AllRead, Listing, LossWatch, Missing, NOTICES_STREAM, ReadError, Select as _, StateReader,
-    StreamRead, StreamStatus, StreamSummary, SubscriptionState, streams_of_notice,
+    AllRead, Listing, LossWatch, Missing, NOTICES_STREAM, PageWork, ReadError, Select as _,
+    StateReader, StreamRead, StreamStatus, StreamSummary, SubscriptionState, streams_of_notice,
 };
 use reckon_engine::filter::selector::Selector;
 
@@ -44,15 +44,20 @@ pub fn within(
     notices.retain(|notice| {
         notice.position < positions.end && (notice.version == from || !lacks_removals)
     });
-    let ends_at = notices
+    let mut ends_at = notices
         .last()
         .filter(|it| lacks_removals || it.version + 1 < end)
         .map(|it| it.position + 1);
     let mut removals = Vec::new();
-    for notice in &notices {
+    let mut work = PageWork::default();
+    for (number, notice) in (1..).zip(&notices) {
         let (position, epoch_us) = (notice.position, notice.epoch_us);
-        let found = of_streams(reader, streams_of_notice(notice), selector)?.into_iter();
+        let found = of_streams(reader, streams_of_notice(notice), selector, &mut work)?.into_iter();
         removals.extend(found.map(|removal| v1::Removal { position, epoch_us, ..removal }));
+        if work.is_spent() && number < notices.len() {
+            ends_at = Some(position + 1);
+            break;
+        }
     }
     Ok(RemovalPage { removals, ends_at, lacks_removals })
 }
@@ -77,8 +82,10 @@ pub fn after_name(
     selector: &Selector,
     name: &mut Option<String>,
 ) -> Result<Vec<v1::Removal>, ReadError> {
+    let mut work = PageWork::default();
     if let Some(stream_id) = selector.stream() {
-        return of_streams(reader, reader.stream(stream_id)?.summary().cloned(), selector);
+        let stream = reader.stream(stream_id)?.summary().cloned();
+        return of_streams(reader, stream, selector, &mut work);
     }
     let page = reader.list_streams(&Listing {
         after: name.as_deref(),
@@ -88,17 +95,27 @@ pub fn after_name(
         ..Listing::default()
     })?;
     *name = page.next_after;
-    of_streams(reader, page.streams, selector)
+    let mut removals = Vec::new();
+    for stream in page.streams {
+        let stream_id = stream.stream_id.clone();
+        removals.extend(of_streams(reader, [stream], selector, &mut work)?);
+        if work.is_spent() {
+            *name = Some(stream_id);
+            break;
+        }
+    }
+    Ok(removals)
 }
 
 fn of_streams(
     reader: &StateReader,
     streams: impl IntoIterator<Item = StreamSummary>,
     selector: &Selector,
+    work: &mut PageWork,
 ) -> Result<Vec<v1::Removal>, ReadError> {
     let mut removals = Vec::new();
     for StreamSummary { stream_id, first_version, status, .. } in streams {
-        if first_version > 0 && may_concern(reader, &stream_id, first_version, selector)? {
+        if first_version > 0 && may_concern(reader, &stream_id, first_version, selector, work)? {
             removals.push(v1::Removal {
                 stream_id,
                 first_version,
@@ -116,6 +133,7 @@ fn may_concern(
     stream_id: &str,
     first_version: u64,
     selector: &Selector,
+    work: &mut PageWork,
 ) -> Result<bool, ReadError> {
     if let Some(is_selected) = selector.selects_stream(stream_id) {
         return Ok(is_selected);
@@ -125,11 +143,17 @@ fn may_concern(
     reader.with_watch(&watch).find_in_stream(stream_id, &read)?;
     let Missing { lost, doubt } = watch.take();
     Ok(lost.is_some()
-        || (doubt.is_some() && !selects_none(reader, stream_id, first_version, selector)))
+        || (doubt.is_some() && !selects_none(reader, stream_id, first_version, selector, work)))
 }
 
 /// Evaluates a selector on the data below a version. False if that exceeds a page, or is reclaimed, erased or unreadable.
-fn selects_none(reader: &StateReader, stream_id: &str, end: u64, selector: &Selector) -> bool {
+fn selects_none(
+    reader: &StateReader,
+    stream_id: &str,
+    end: u64,
+    selector: &Selector,
+    work: &mut PageWork,
+) -> bool {
     let read = StreamRead { last: end - 1, ..StreamRead::of(stream_id) };
     end <= read.events_max as u64
         && reader.with_removed_from(0).read_stream(&read).is_ok_and(|page| {
@@ -137,6 +161,6 @@ fn selects_none(reader: &StateReader, stream_id: &str, end: u64, selector: &Sele
                 && page
                     .events
                     .iter()
-                    .all(|it| !it.is_erased() && matches!(selector.selects(it), Ok(false)))
+                    .all(|it| !it.is_erased() && matches!(selector.evaluate(it, work), Ok(false)))
         })
 }

@@ -9,10 +9,12 @@ pub(crate) mod tests;
 
 use std::sync::Arc;
 
+use reckon_base::budget::{Fitted, Room};
 use reckon_base::limits;
 use reckon_engine::engine::holds::Claim;
 use reckon_engine::engine::{
-    AllRead, ReadError, RecentStream, RecordedEvent, Select, SelectError, StateReader, StreamRead,
+    AllRead, PageWork, ReadError, RecentStream, RecordedEvent, Select, SelectError, StateReader,
+    StreamRead,
 };
 use reckon_engine::filter::selector::Selector;
 
@@ -105,7 +107,7 @@ impl Source {
         is_short && self.is_in_memory(reader)
     }
 
-    /// Reads the next events: at most `events_max`, and about `bytes_max` bytes. Covers a bounded number of records;
+    /// Reads the next events: at most `events_max`, and about `bytes_max` bytes. Does the work of one page at most;
     /// may read files. If the selector cannot decide about an event, the pages before it are returned first, and then
     /// an error. To continue without the event, start a new source after its position.
     pub fn page(
@@ -134,6 +136,22 @@ impl Source {
         }
         self.cursor = Some(next);
         Ok(page)
+    }
+
+    /// Like [`Self::page`], with the events that fit into a room.
+    pub fn page_within(
+        &mut self,
+        reader: &StateReader,
+        room: &Room,
+    ) -> Result<(SourcePage, Fitted), ReadError> {
+        let mut page = self.page(reader, room.events_max, room.bytes_max)?;
+        let (count, fitted) = room.fit(page.events.iter().map(RecordedEvent::bytes));
+        if let Some(next) = page.events.get(count) {
+            self.cursor = Some(Cursor { position: next.position, version: next.version });
+            page.caught_up = false;
+            page.events.truncate(count);
+        }
+        Ok((page, fitted))
     }
 
     /// The event at a position, selected or not, also if it is held; `None` if it is gone.
@@ -275,22 +293,25 @@ fn page_of_stream(
         return Ok((SourcePage { events: page.events, caught_up }, next));
     }
     let mut events = Vec::with_capacity(page.events.len());
+    let mut work = PageWork::default();
     for event in page.events {
         if selector.rules_out(event.encoded()) {
             continue;
         }
-        match selector.selects(&event) {
-            Ok(true) => events.push(event),
-            Ok(false) => {}
-            // Return the events before the undecidable one, as for the whole store.
-            Err(_undecidable) if event.version > cursor.version => {
+        match (!work.is_spent()).then(|| selector.evaluate(&event, &mut work)) {
+            Some(Ok(true)) => events.push(event),
+            Some(Ok(false)) => {}
+            Some(Err(undecidable)) if event.version <= cursor.version => {
+                return Err(undecidable.into());
+            }
+            // Return the events before an undecidable one too, as for the whole store.
+            None | Some(Err(_)) => {
                 let next = Cursor {
                     version: event.version,
                     position: cursor.position.max(event.position),
                 };
                 return Ok((SourcePage { events, caught_up: false }, next));
             }
-            Err(undecidable_position) => return Err(undecidable_position.into()),
         }
     }
     Ok((SourcePage { events, caught_up }, next))

@@ -238,6 +238,7 @@ impl MemoryMonitor {
     fn parts(&self) -> std::collections::BTreeMap<String, u64> {
         let node = &self.shared.node;
         let mut parts = vec![("block_cache", node.store().cache_bytes())];
+        parts.push(("clients", node.environment().budget.used_bytes() as u64));
         if let Some(member) = node.member() {
             parts.push(("log_cache", member.log().cached_bytes()));
             parts.push(("overlay", member.engine_summary().overlay_bytes));

@@ -20,6 +20,7 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use tower::Service as _;
 use uuid::Uuid;
 
+use crate::budget::Budget;
 use crate::limits;
 use crate::memory::{MemorySource, SystemMemory};
 use crate::offload::Offload;
@@ -64,6 +65,7 @@ pub struct Environment {
     pub raft_runtime: Option<Handle>,
     /// Reads the memory usage.
     pub memory: Arc<dyn MemorySource>,
+    pub budget: Budget,
 }
 
 impl Environment {
@@ -78,6 +80,7 @@ impl Environment {
             offload: Offload::pool(),
             raft_runtime: None,
             memory: Arc::new(SystemMemory::default()),
+            budget: Budget::new(u64::MAX),
         }
     }
 }

@@ -1,5 +1,6 @@
 //! What all parts of a node use: its limits, its metrics, its environment, and the ways to run work on other threads.
 
+pub mod budget;
 pub mod dedicated_thread;
 pub mod environment;
 pub mod gathering;

@@ -5,6 +5,7 @@
 mod aggregates;
 mod archives;
 mod backups;
+mod budget;
 mod causation;
 mod delivery;
 mod discovery;
@@ -27,6 +28,7 @@ mod upcasts;
 pub use aggregates::*;
 pub use archives::*;
 pub use backups::*;
+pub use budget::*;
 pub use causation::*;
 pub use delivery::*;
 pub use discovery::*;
@@ -72,7 +74,6 @@ mod tests {
             ("tag", bytes(TAG_BYTES_MAX)),
             ("data of a snapshot", mebibytes(SNAPSHOT_BYTES_MAX)),
             ("metadata of a snapshot", format!("{} KiB", SNAPSHOT_METADATA_BYTES_MAX >> 10)),
-            ("follower streams on a node", thousands(FOLLOWERS_MAX)),
             ("watches on a node", thousands(WATCHES_MAX)),
         ] {
             let row = format!("\n| {name} | {maximum} |\n");

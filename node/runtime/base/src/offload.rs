@@ -13,7 +13,8 @@ use std::{fmt, thread};
 
 use reckon_api::erased::Erased;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinError, JoinHandle};
+use tokio_util::task::AbortOnDropHandle;
 
 use crate::limits;
 use crate::limits::THREAD_STACK_BYTES;
@@ -22,13 +23,23 @@ use crate::limits::THREAD_STACK_BYTES;
 #[derive(Debug, Clone)]
 pub struct Offload(Runner);
 
+/// The kinds of work. Each has threads of its own, so readers never take those that appends need.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Lane {
+    General,
+    /// Pages of single streams, and snapshots. They mostly wait for the disk.
+    Reads,
+    /// Pages of all streams. Their filters keep a processor busy.
+    Scans,
+}
+
 /// Returns how long the next piece of work takes.
 pub type Pause = Arc<dyn Fn() -> Duration + Send + Sync>;
 
 #[derive(Clone)]
 enum Runner {
-    /// The blocking threads of the caller's runtime, limited by the semaphore.
-    Pool(Arc<Semaphore>),
+    /// The blocking threads of the caller's runtime, limited by the semaphore of each [`Lane`].
+    Pool([Arc<Semaphore>; 3]),
     /// The caller's own thread, after a pause.
     Inline(Pause),
 }
@@ -37,7 +48,16 @@ impl Offload {
     /// Uses the blocking threads of the caller's runtime. At most [`limits::OFFLOADED_WORK_MAX`] pieces of work run at
     /// once; others wait in order.
     pub fn pool() -> Self {
-        Self(Runner::Pool(Arc::new(Semaphore::new(limits::OFFLOADED_WORK_MAX))))
+        Self::pool_within(u64::MAX)
+    }
+
+    /// Like [`Self::pool`], with as many threads for readers as a memory limit in bytes permits.
+    pub fn pool_within(memory: u64) -> Self {
+        let affordable = usize::try_from(memory / limits::READER_THREAD_MEMORY_BYTES);
+        let reads = affordable.unwrap_or(usize::MAX).clamp(2, limits::OFFLOADED_WORK_MAX);
+        let scans = thread::available_parallelism().map_or(2, |it| it.get().clamp(2, reads));
+        let threads = [limits::OFFLOADED_WORK_MAX, reads, scans];
+        Self(Runner::Pool(threads.map(|threads| Arc::new(Semaphore::new(threads)))))
     }
 
     /// Runs work on the caller's thread at once.
@@ -73,16 +93,29 @@ impl Offload {
         F: FnOnce() -> T + Send + 'static,
         T: Send + 'static,
     {
-        self.run_erased(erase(work)).await.restore()
+        self.run_erased(Lane::General, erase(work)).await.restore()
     }
 
-    async fn run_erased(&self, work: Work) -> Erased {
-        let Runner::Pool(turns) = &self.0 else {
+    /// Like [`Self::run`], on the threads of a lane.
+    pub async fn run_in<T, F>(&self, lane: Lane, work: F) -> T
+    where
+        F: FnOnce() -> T + Send + 'static,
+        T: Send + 'static,
+    {
+        self.run_erased(lane, erase(work)).await.restore()
+    }
+
+    async fn run_erased(&self, lane: Lane, work: Work) -> Erased {
+        let Runner::Pool(lanes) = &self.0 else {
             self.pause().await;
             return work();
         };
-        let turn = Arc::clone(turns).acquire_owned().await.expect("the semaphore is never closed");
-        match start_in_pool(work, turn).await {
+        let turns = &lanes[lane as usize];
+        let ended = match Arc::clone(turns).try_acquire_owned() {
+            Ok(turn) => start_in_pool(work, turn).await,
+            Err(_busy) => start_in_turn(work, Arc::clone(turns)).await.flatten(),
+        };
+        match ended {
             Ok(found) => found,
             Err(ended) if ended.is_panic() => std::panic::resume_unwind(ended.into_panic()),
             // The runtime is shutting down, and the caller's task with it.
@@ -102,7 +135,7 @@ impl Offload {
 
     async fn run_erased_in_background(&self, work: Work) -> Erased {
         if self.is_in_place() {
-            return self.run_erased(work).await;
+            return self.run_erased(Lane::General, work).await;
         }
         let ended = start_in_background(work).await.expect("the thread sends before it ends");
         ended.unwrap_or_else(|panic| resume_unwind(panic))
@@ -121,6 +154,17 @@ fn start_in_pool(work: Work, turn: OwnedSemaphorePermit) -> JoinHandle<Erased> {
         let _turn = turn;
         work()
     })
+}
+
+/// A task waits for the turn. The caller would keep it while a stalled client does not poll its answer.
+fn start_in_turn(
+    work: Work,
+    turns: Arc<Semaphore>,
+) -> AbortOnDropHandle<Result<Erased, JoinError>> {
+    AbortOnDropHandle::new(tokio::spawn(async move {
+        let turn = turns.acquire_owned().await.expect("the semaphore is never closed");
+        start_in_pool(work, turn).await
+    }))
 }
 
 fn start_in_background(work: Work) -> oneshot::Receiver<thread::Result<Erased>> {
@@ -195,10 +239,11 @@ mod tests {
                 })
             })
             .collect();
-        let Runner::Pool(turns) = &offload.0 else { panic!("a pool") };
+        let Runner::Pool([turns, ..]) = &offload.0 else { panic!("a pool") };
         while turns.available_permits() > 0 {
             tokio::task::yield_now().await;
         }
+        assert_eq!(offload.run_in(Lane::Scans, || 1).await, 1);
         let waiting = offload.run(|| 7);
         tokio::pin!(waiting);
         assert!(futures::poll!(waiting.as_mut()).is_pending());

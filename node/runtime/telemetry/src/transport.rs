@@ -55,7 +55,8 @@ impl Destination {
             // The system may have no certificates.
             builder = builder.tls_certs_only([]);
         } else if let Some(file) = &self.authorities {
-            let pem = std::fs::read(file).map_err(|error| format!("{file}: {error}"))?;
+            let pem =
+                reckon_api::text::read_file(file).map_err(|error| format!("{file}: {error}"))?;
             builder = builder.tls_certs_only(reqwest::Certificate::from_pem_bundle(&pem)?);
         }
         Ok(Http { client: builder.build()?, runtime: runtime()? })

@@ -6,6 +6,7 @@ mod causation;
 mod changes;
 mod gaps;
 mod links;
+mod read_ahead;
 mod schemas;
 mod snapshots;
 mod stall_guard;

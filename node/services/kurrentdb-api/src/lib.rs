@@ -16,6 +16,9 @@ mod generated {
     include!("../generated/wire_messages.rs");
 }
 
+/// The encoded descriptors of the protocol.
+pub const FILE_DESCRIPTOR_SET: &[u8] = include_bytes!("../generated/descriptors.bin");
+
 /// The key of the property with the type of an event.
 pub const TYPE: &str = "type";
 /// The key of the property that is [`JSON`] or [`BINARY`].

@@ -22,17 +22,19 @@ mod unoffered;
 use std::sync::Arc;
 use std::time::Duration;
 
+use reckon_base::budget::Holder;
 use reckon_base::limits::KURRENTDB_MESSAGE_BYTES_MAX;
 use reckon_engine::engine::{ReadError, StateReader};
 use reckon_grpc_data::{StreamsService, SubscriptionsService};
 use reckon_kurrentdb_api as api;
 use reckon_net::discovery::PeerAddress;
 use reckon_requests::admission::{self, Admission};
+use reckon_requests::budgeted::Protocol;
 use reckon_requests::guard::Guard;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::routes::ClientRoutes;
 use tokio::time::Instant;
-use tonic::Status;
+use tonic::{Request, Status};
 
 pub use self::probes::{add_probes, confine_http1};
 use self::refusal::Translated;
@@ -49,7 +51,13 @@ pub struct Options {
 
 /// The parts of a node that all calls use. Cheap to clone.
 #[derive(Debug, Clone)]
-struct Store(Arc<Parts>);
+struct Store {
+    parts: Arc<Parts>,
+    /// Takes the shares of the pages that are read through this clone.
+    holder: Holder,
+}
+
+static PROTOCOL: Protocol = Protocol::new(api::FILE_DESCRIPTOR_SET);
 
 #[derive(Debug)]
 struct Parts {
@@ -70,17 +78,18 @@ pub fn add_services(
 ) {
     unoffered::add_missing(routes);
     let Some(options) = options else { return unoffered::add_disabled(routes) };
-    let store = Store(Arc::new(Parts {
+    let parts = Arc::new(Parts {
         admission: Arc::clone(&pipeline.admission),
         guard: routes.guard(),
         streams: data.streams.clone(),
         subscriptions: data.subscriptions.clone(),
         regexes: filter::Regexes::default(),
         accept_incomplete: options.accept_incomplete,
-    }));
+    });
+    let store = Store { parts, holder: pipeline.admission.budget().holder(None) };
     macro_rules! add {
         ($($server:expr),+) => {$(
-            let server = routes.guarded($server.max_decoding_message_size(KURRENTDB_MESSAGE_BYTES_MAX));
+            let server = routes.guarded($server.max_decoding_message_size(KURRENTDB_MESSAGE_BYTES_MAX), &PROTOCOL);
             routes.add_unchecked(Translated(server));
         )+};
     }
@@ -101,11 +110,23 @@ impl std::ops::Deref for Store {
     type Target = Parts;
 
     fn deref(&self) -> &Parts {
-        &self.0
+        &self.parts
     }
 }
 
 impl Store {
+    /// The clone for the pages of one call.
+    fn for_call<T>(&self, request: &Request<T>) -> Self {
+        Self { parts: Arc::clone(&self.parts), holder: self.admission.holder(request) }
+    }
+
+    /// A request to a service of Reckon whose pages count for the call.
+    fn request<T>(&self, message: T) -> Request<T> {
+        let mut request = Request::new(message);
+        request.extensions_mut().insert(self.holder.clone());
+        request
+    }
+
     /// In microseconds since 1970 UTC.
     fn now_us(&self) -> u64 {
         (self.admission.node().environment().clock)()

@@ -52,12 +52,17 @@ impl<S: Service<Request<Body>, Response = Response<Body>>> Service<Request<Body>
 
 /// Sends the messages of each page, and translates the error that ends them.
 pub fn flatten<T: Send + 'static>(pages: Pages<Vec<T>>) -> Pages<T> {
+    translate_end(pages).map_ok(|page| stream::iter(page.into_iter().map(Ok))).try_flatten().boxed()
+}
+
+/// Translates the error that ends a stream.
+pub fn translate_end<T: 'static>(pages: Pages<T>) -> Pages<T> {
     let pages = pages.map_err(|status| match Reason::of(&status) {
         // Clients reconnect only after this code.
         Some(Reason::Expired) => Status::unavailable(translate(status).message()),
         _ => translate(status),
     });
-    pages.map_ok(|page| stream::iter(page.into_iter().map(Ok))).try_flatten().boxed()
+    pages.boxed()
 }
 
 /// Converts a refusal of Reckon. Any other status stays as it is.

@@ -11,7 +11,7 @@ use std::sync::Arc;
 
 use reckon_api::trace::TRACE_HEADER;
 use reckon_api::v1;
-use reckon_base::{limits, task};
+use reckon_base::task;
 use reckon_grpc_data::StreamsService;
 use reckon_requests::admission::Admission;
 use reckon_requests::answer::Pages;
@@ -21,7 +21,7 @@ use reckon_requests::pipeline::Pipeline;
 use reckon_requests::serve;
 use tonic::{Request, Status, Streaming};
 
-use crate::outbox::{Outbox, ReadBytes};
+use crate::outbox::Outbox;
 use crate::receiver::Receiver;
 
 /// The multiplexer of one node.
@@ -29,15 +29,13 @@ use crate::receiver::Receiver;
 pub struct MultiplexerService {
     admission: Arc<Admission>,
     streams: StreamsService,
-    read_bytes: ReadBytes,
 }
 
 serve!(Multiplexer for MultiplexerService, carrier);
 
 impl MultiplexerService {
     pub fn new(pipeline: &Pipeline, streams: StreamsService) -> Self {
-        let read_bytes = ReadBytes::new(limits::MULTIPLEXED_NODE_UNSENT_BYTES_MAX);
-        Self { admission: pipeline.admission.clone(), streams, read_bytes }
+        Self { admission: pipeline.admission.clone(), streams }
     }
 
     #[expect(clippy::unused_async, reason = "`serve!` awaits each handler")]
@@ -47,7 +45,7 @@ impl MultiplexerService {
     ) -> Result<Pages<v1::MultiplexResponse>, Status> {
         let node = self.admission.node().clone();
         let names_leader = !hides_leader(&node, request.metadata().as_ref());
-        let (outbox, responses) = Outbox::new(self.read_bytes.clone(), move || {
+        let (outbox, responses) = Outbox::new(self.admission.holder(&request), move || {
             let member = node.member().filter(|_| names_leader)?;
             Some(member.other_leader()?.1.client_address)
         });

@@ -6,6 +6,7 @@ use std::task::{Context, Poll, ready};
 use futures::stream;
 use reckon_api::v1;
 use reckon_api::v1::multiplexed_answer::Outcome as Answered;
+use reckon_base::budget::{Holder, Part, Share};
 use reckon_base::limits;
 use reckon_requests::answer::Pages;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
@@ -19,13 +20,10 @@ pub struct Outbox {
     /// The slots limit its length.
     entries: mpsc::UnboundedSender<Entry>,
     slots: Arc<Semaphore>,
-    call_read_bytes: ReadBytes,
-    node_read_bytes: ReadBytes,
+    /// The room for the events that wait for the client.
+    read_bytes: Arc<Semaphore>,
+    holder: Holder,
 }
-
-/// The room for the events that wait for clients. Clones share it.
-#[derive(Debug, Clone)]
-pub struct ReadBytes(Arc<Semaphore>);
 
 /// The place of one item, from its start until its answer has left.
 #[derive(Debug)]
@@ -42,30 +40,20 @@ enum Entry {
 }
 
 /// The slot of an answer, and the bytes of a read in its call and its node.
-type Held = (OwnedSemaphorePermit, Option<(OwnedSemaphorePermit, OwnedSemaphorePermit)>);
-
-impl ReadBytes {
-    pub fn new(bytes: usize) -> Self {
-        Self(Arc::new(Semaphore::new(bytes)))
-    }
-
-    fn take(&self, bytes: usize) -> Option<OwnedSemaphorePermit> {
-        Arc::clone(&self.0).try_acquire_many_owned(bytes.try_into().ok()?).ok()
-    }
-}
+type Held = (OwnedSemaphorePermit, Option<(OwnedSemaphorePermit, Share)>);
 
 impl Outbox {
     /// `find_leader` returns the address for the answer to an append.
     pub fn new(
-        node_read_bytes: ReadBytes,
+        holder: Holder,
         find_leader: impl Fn() -> Option<String> + Send + 'static,
     ) -> (Self, Pages<v1::MultiplexResponse>) {
         let (entries, receiver) = mpsc::unbounded_channel();
         let outbox = Self {
             entries,
             slots: Arc::new(Semaphore::new(limits::MULTIPLEXED_IN_FLIGHT_MAX)),
-            call_read_bytes: ReadBytes::new(limits::MULTIPLEXED_UNSENT_BYTES_MAX),
-            node_read_bytes,
+            read_bytes: Arc::new(Semaphore::new(limits::MULTIPLEXED_UNSENT_BYTES_MAX)),
+            holder,
         };
         let mut responses = Responses { entries: receiver, find_leader, end: None };
         (outbox, Box::pin(stream::poll_fn(move |context| responses.poll_next(context))))
@@ -95,6 +83,11 @@ impl Outbox {
         self.entries.closed().await;
     }
 
+    fn take_read_bytes(&self, bytes: usize) -> Option<(OwnedSemaphorePermit, Share)> {
+        let in_call = Arc::clone(&self.read_bytes).try_acquire_many_owned(bytes.try_into().ok()?);
+        in_call.ok().zip(self.holder.try_take(Part::Ahead, bytes))
+    }
+
     fn add(&self, entry: Entry) {
         // The client may have cancelled the call.
         let _ = self.entries.send(entry);
@@ -106,8 +99,7 @@ impl Slot {
     pub fn fill(self, number: u64, mut outcome: Outcome) {
         let mut bytes = None;
         if let Outcome::Read(result) = &outcome {
-            let in_call = self.outbox.call_read_bytes.take(result.len());
-            bytes = in_call.zip(self.outbox.node_read_bytes.take(result.len()));
+            bytes = self.outbox.take_read_bytes(result.len());
             if bytes.is_none() {
                 outcome = Outcome::Declined;
             }
@@ -177,12 +169,13 @@ fn convert(outcome: Outcome) -> Option<Answered> {
 mod tests {
     use bytes::Bytes;
     use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
+    use reckon_base::budget::Budget;
     use tonic::Code;
 
     use super::*;
 
-    fn node_bytes() -> ReadBytes {
-        ReadBytes::new(limits::MULTIPLEXED_NODE_UNSENT_BYTES_MAX)
+    fn node_bytes() -> Holder {
+        Budget::new(u64::MAX).holder(None)
     }
 
     fn slots(outbox: &Outbox, count: usize) -> Vec<Slot> {
@@ -227,9 +220,9 @@ mod tests {
 
     #[test]
     fn calls_share_the_bytes_of_their_node() {
-        let node = ReadBytes::new(3);
+        let node = Budget::new(24).holder(None);
         let read = |outbox: &Outbox| {
-            slots(outbox, 1).remove(0).fill(0, Outcome::Read(Bytes::from_static(b"ab")));
+            slots(outbox, 1).remove(0).fill(0, Outcome::Read(Bytes::from_static(b"abc")));
         };
         let (stalled, unread) = Outbox::new(node.clone(), || None);
         let (other, mut responses) = Outbox::new(node, || None);

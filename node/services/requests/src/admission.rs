@@ -8,13 +8,15 @@ use parking_lot::Mutex;
 use reckon_api::attempt::Attempt;
 use reckon_api::erased::Erased;
 use reckon_api::{Reason, v1};
+use reckon_base::budget::{Budget, Holder, Part, Share};
+use reckon_base::limits;
 use reckon_base::metrics::{Metrics, ReadConsistency, ReadKind, ReadObserved};
+use reckon_base::offload::Lane;
 use reckon_engine::engine::{ReadError, Refusal, StateReader};
 use reckon_engine::filter::Filter;
 use reckon_engine::storage::without_waiting;
 use reckon_member::node::Node;
 use reckon_raft::Member;
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tonic::{Request, Status};
 
@@ -24,7 +26,7 @@ use crate::in_flight::InFlight;
 use crate::pipeline::Options;
 use crate::refusals::OrStatus as _;
 use crate::retried::RetriedCalls;
-use crate::{consistency, deadline, wire};
+use crate::{budgeted, consistency, deadline, wire};
 
 /// Admits client requests. All services of a node share it, and so the limits of concurrent requests.
 #[derive(Debug)]
@@ -33,7 +35,6 @@ pub struct Admission {
     metrics: Metrics,
     request_timeout: Duration,
     appends: InFlight,
-    reads: InFlight,
     retried: Mutex<RetriedCalls>,
 }
 
@@ -44,7 +45,6 @@ impl Admission {
             metrics,
             request_timeout: options.request_timeout,
             appends: InFlight::new("limits.appends_in_flight_max", options.appends_in_flight_max),
-            reads: InFlight::new("limits.reads_in_flight_max", options.reads_in_flight_max),
             retried: Mutex::default(),
         }
     }
@@ -67,9 +67,24 @@ impl Admission {
         &self.appends
     }
 
-    /// The slots of reads.
-    pub const fn reads(&self) -> &InFlight {
-        &self.reads
+    pub fn budget(&self) -> &Budget {
+        &self.node.environment().budget
+    }
+
+    /// The share of a read, without its pages.
+    pub fn enter_read(&self) -> Result<Share, Status> {
+        budgeted::admit(self.budget(), Part::Reads, limits::READ_SHARE_BYTES, "reads")
+    }
+
+    /// The share of a follower stream or a consumer, without its pages.
+    pub fn enter_stream(&self) -> Result<Share, Status> {
+        let what = "follower streams and consumers";
+        budgeted::admit(self.budget(), Part::Streams, limits::STREAM_SHARE_BYTES, what)
+    }
+
+    /// Takes the shares of the pages of a call.
+    pub fn holder<T>(&self, request: &Request<T>) -> Holder {
+        request.extensions().get().cloned().unwrap_or_else(|| self.budget().holder(None))
     }
 
     /// Returns the member, or the reason why this node does not serve clients.
@@ -86,8 +101,8 @@ impl Admission {
         &self,
         wanted: Option<v1::Consistency>,
         deadline: Instant,
-    ) -> Result<(OwnedSemaphorePermit, Arc<Member>), Status> {
-        let slot = self.reads.enter()?;
+    ) -> Result<(Share, Arc<Member>), Status> {
+        let slot = self.enter_read()?;
         let member = self.open_store()?;
         consistency::ensure(&member, wanted, deadline).await?;
         check_activated(&member)?;
@@ -132,7 +147,7 @@ impl Admission {
             return Ok(None);
         }
         let offload = &self.node.environment().offload;
-        offload.run(move || wire::filter(filter.as_ref())).await
+        offload.run_in(Lane::Scans, move || wire::filter(filter.as_ref())).await
     }
 
     /// Counts a refusal in the metrics.
@@ -147,19 +162,46 @@ where
     F: FnOnce(&StateReader) -> Result<T, ReadError> + Send + 'static,
     T: Send + 'static,
 {
+    read_in(Lane::General, member, deadline, read).await
+}
+
+/// Like [`read_state`], on the threads of a lane. Reads of events must not use the general one.
+pub async fn read_in<T, F>(
+    lane: Lane,
+    member: &Member,
+    deadline: Instant,
+    read: F,
+) -> Result<T, Status>
+where
+    F: FnOnce(&StateReader) -> Result<T, ReadError> + Send + 'static,
+    T: Send + 'static,
+{
     let read = Box::new(move |reader: &StateReader| Ok(Erased::new(read(reader)?)));
-    Ok(read_erased(member, deadline, read).await?.restore())
+    Ok(read_erased(lane, member, deadline, read).await?.restore())
+}
+
+/// Waits for a turn in the budget until the deadline.
+pub async fn wait_for_turn<T>(
+    deadline: Instant,
+    turn: impl Future<Output = T>,
+) -> Result<T, Status> {
+    tokio::time::timeout_at(deadline, turn).await.map_err(|_elapsed| {
+        Reason::DeadlineExceeded.plain(
+            "the deadline passed while other readers used the memory of this node; retry, or set a longer deadline",
+        )
+    })
 }
 
 type ErasedRead = Box<dyn FnOnce(&StateReader) -> Result<Erased, ReadError> + Send>;
 
 async fn read_erased(
+    lane: Lane,
     member: &Member,
     deadline: Instant,
     read: ErasedRead,
 ) -> Result<Erased, Status> {
     let reader = member.reader();
-    let reading = member.offload().run(move || read(&reader));
+    let reading = member.offload().run_in(lane, move || read(&reader));
     match tokio::time::timeout_at(deadline, reading).await {
         Ok(found) => found.map_err(wire::read_failed),
         Err(_elapsed) => Err(Reason::DeadlineExceeded.plain(
@@ -178,7 +220,7 @@ where
     if let Some(found) = without_waiting(|| read(&member.reader())) {
         return found.map_err(wire::read_failed);
     }
-    Box::pin(read_state(member, deadline, read)).await
+    Box::pin(read_in(Lane::Reads, member, deadline, read)).await
 }
 
 pub fn stopping_status() -> Status {

@@ -104,7 +104,7 @@ impl Router {
     ) -> ErasedAnswer<'a> {
         Box::pin(async move {
             let member = self.admission.open_store()?;
-            let _slot = self.admission.reads().enter()?;
+            let _slot = self.admission.enter_read()?;
             let route = Route::new(&self.forwarder, &member, arrival);
             loop {
                 if let Some(answer) = route.forward_erased(Reason::OutcomeUnknown, forward).await? {

@@ -7,6 +7,7 @@ pub mod admission;
 pub mod answer;
 mod any_server;
 pub mod audit;
+pub mod budgeted;
 pub mod callers;
 pub mod condition;
 mod connection_limit;

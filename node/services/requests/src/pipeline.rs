@@ -20,7 +20,6 @@ pub struct Options {
     /// The timeout of a request that has no deadline.
     pub request_timeout: Duration,
     pub appends_in_flight_max: usize,
-    pub reads_in_flight_max: usize,
     /// How many index entries and records the check of one append condition may read.
     pub condition_work_max: usize,
 }

@@ -21,6 +21,7 @@ use tonic::service::Routes;
 use tower::Service;
 
 use crate::any_server::AnyServer;
+use crate::budgeted::{Budgeted, Protocol};
 use crate::connection_limit::ConnectionLimit;
 use crate::dispatch::Dispatch;
 use crate::guard::Guard;
@@ -29,6 +30,8 @@ use crate::traced::Traced;
 
 /// The services of Reckon on the client port.
 pub const SERVICES: &[&str] = include!("../generated/services.rs");
+
+static PROTOCOL: Protocol = Protocol::new(reckon_api::v1::FILE_DESCRIPTOR_SET);
 
 /// The largest message of a service of the class `data`.
 pub const DATA_MESSAGE_BYTES_MAX: usize = reckon_base::limits::CLIENT_MESSAGE_BYTES_MAX;
@@ -102,7 +105,12 @@ impl ClientRoutes {
     }
 
     /// Puts a server of another protocol behind the same checks as a service of the class `data`.
-    pub fn guarded<S: GrpcServer>(&self, server: S) -> impl GrpcServer + use<S> {
+    pub fn guarded<S: GrpcServer>(
+        &self,
+        server: S,
+        protocol: &'static Protocol,
+    ) -> impl GrpcServer + use<S> {
+        let server = self.budgeted(server, protocol);
         Traced(self.guard.authenticate(ConnectionLimit::new(server, &self.metrics)))
     }
 
@@ -116,8 +124,13 @@ impl ClientRoutes {
         Dispatch::new(self.servers, others)
     }
 
+    fn budgeted<S>(&self, server: S, protocol: &'static Protocol) -> Budgeted<S> {
+        Budgeted { server, budget: self.node.environment().budget.clone(), protocol }
+    }
+
     fn add(&mut self, server: AnyServer, class: Class) {
         let name = server.name;
+        let server = self.budgeted(server, &PROTOCOL);
         self.servers.push(match class {
             Class::Control => AnyServer::new(name, Traced(self.guard.authenticate(server))),
             Class::Data => {
@@ -164,6 +177,15 @@ macro_rules! service_methods {
 #[doc(hidden)]
 #[macro_export]
 macro_rules! implement_service {
+    (@answer streamed $method:ident, $answer:expr) => {
+        ::futures::TryFutureExt::map_ok($answer, $crate::budgeted::hand_over)
+    };
+    (@answer duplex consume, $answer:expr) => {
+        ::futures::TryFutureExt::map_ok($answer, $crate::budgeted::hand_over)
+    };
+    (@answer $kind:ident $method:ident, $answer:expr) => {
+        $answer
+    };
     (@add control, $routes:ident, $server:expr) => {
         $routes.add_control($server)
     };
@@ -204,7 +226,9 @@ macro_rules! implement_service {
 
                 $crate::service_methods! {
                     Guarded, |own, request|;
-                    $method($request) -> $response => own.guard.$kind($path, request, |it| own.service.$method(it));
+                    $method($request) -> $response => $crate::implement_service!(
+                        @answer $kind $method, own.guard.$kind($path, request, |it| own.service.$method(it))
+                    );
                 }
             )+}
         };

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use reckon_api::v1;
 use reckon_base::metrics::UpcastMetrics;
+use reckon_base::offload::Lane;
 use reckon_data::schemas::Registry;
 use reckon_data::schemas::upcast::{Converted, Unconverted, Upcaster};
 use reckon_engine::engine::{FeatureLevel, RecordedEvent};
@@ -71,7 +72,10 @@ impl Upcasting {
         events: Vec<RecordedEvent>,
     ) -> Result<Vec<Converted>, Box<Unconverted>> {
         let call = self.clone();
-        self.member.offload().run(move || call.current().upcast_first(&events)).await
+        self.member
+            .offload()
+            .run_in(Lane::Scans, move || call.current().upcast_first(&events))
+            .await
     }
 }
 

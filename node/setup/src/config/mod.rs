@@ -397,6 +397,10 @@ pub struct StorageConfig {
     /// The time between two passes in which the leader applies the retention rules, in milliseconds.
     #[schemars(range(min = 1000, max = 86_400_000))]
     pub retention_interval_ms: u64,
+    /// The time within which the node reads all its sealed files to find damage, in milliseconds. A pass begins after
+    /// each start, and then twice in this time. It reads at least 2 MiB per second.
+    #[schemars(range(min = 1000, max = 31_536_000_000_u64))]
+    pub scrub_interval_ms: u64,
     /// Reads use the intact blocks of a damaged index of release 0.2.4 or older. They cannot detect a block of another
     /// file then, so retention is off. Set it only to export the last copy of a store.
     pub salvage_older_indexes: bool,
@@ -411,6 +415,7 @@ impl Default for StorageConfig {
             fetch_bytes_per_second_max: 32 * MIB,
             reclaim_after_ms: 3_600_000,
             retention_interval_ms: 600_000,
+            scrub_interval_ms: 604_800_000,
             salvage_older_indexes: false,
         }
     }
@@ -427,9 +432,9 @@ pub struct LimitsConfig {
     /// The highest number of appends that the node executes at once. Further appends are refused.
     #[schemars(range(min = 1, max = 1_000_000))]
     pub appends_in_flight_max: usize,
-    /// The highest number of reads that the node executes at once. Further reads are refused.
-    #[schemars(range(min = 1, max = 1_000_000))]
-    pub reads_in_flight_max: usize,
+    /// Memory for the reads, answers and large requests of clients, in bytes. 0: three eighths of the node's memory limit.
+    #[schemars(range(min = 0, max = 1024 * GIB))]
+    pub budget_bytes: u64,
     /// Memory for applied events that are not sealed yet, in bytes. The node uses at most a quarter of its
     /// memory limit. When this memory is full, appends are refused until events are sealed.
     #[schemars(range(min = 16 * MIB, max = 1024 * GIB))]
@@ -457,7 +462,7 @@ impl Default for LimitsConfig {
         Self {
             request_timeout_ms: 5000,
             appends_in_flight_max: 4096,
-            reads_in_flight_max: 1024,
+            budget_bytes: 0,
             unsealed_bytes_max: GIB,
             group_bytes_max: (512 * KIB) as usize,
             group_commands_max: 1024,
@@ -573,7 +578,7 @@ pub struct ProtocolsConfig {
     pub kurrentdb_accept_incomplete: bool,
 }
 
-/// The continuous backup.
+/// Backups.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct BackupConfig {
@@ -584,11 +589,14 @@ pub struct BackupConfig {
     /// upload.
     #[schemars(range(min = 100, max = 60_000))]
     pub continuous_interval_ms: u64,
+    /// Whether a backup location at Google or Azure may have soft deletion, which keeps erased keys and which a node
+    /// cannot detect. Set it to false if no such location has it.
+    pub soft_deletion: bool,
 }
 
 impl Default for BackupConfig {
     fn default() -> Self {
-        Self { continuous_url: String::new(), continuous_interval_ms: 5_000 }
+        Self { continuous_url: String::new(), continuous_interval_ms: 5_000, soft_deletion: true }
     }
 }
 

@@ -3,7 +3,7 @@
 use proptest::prelude::*;
 use proptest::sample::Index;
 use reckon_engine::engine::{
-    AllRead, Direction, Found, Listing, Notice, NoticePage, NoticeScope, Page, QueryItem,
+    AllRead, Direction, Found, Listing, Notice, NoticePage, NoticeScope, Page, PageWork, QueryItem,
     RecordedEvent, Select, SelectError, StateReader, StreamChange, StreamRead, StreamState,
     StreamStatus,
 };
@@ -36,7 +36,7 @@ impl Select for Chosen {
         self.candidates.as_deref()
     }
 
-    fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {
+    fn evaluate(&self, event: &RecordedEvent, _work: &mut PageWork) -> Result<bool, SelectError> {
         Ok(self.query.matches(&event.event()))
     }
 }

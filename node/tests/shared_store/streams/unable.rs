@@ -301,7 +301,7 @@ pub async fn request_without_deadline_uses_the_configured_timeout() {
 }
 
 pub async fn too_many_reads_at_once_are_refused() {
-    let store = Store::start_with(1, &["limits.reads_in_flight_max=1"]);
+    let store = Store::start_with(1, &["limits.budget_bytes=1"]);
     store.ready().await;
     let calls = Calls::from(&store.nodes[0]).with_timeout(LONG_TIMEOUT);
     let held = {

@@ -14,6 +14,7 @@ mod indexed_reads;
 mod key_life;
 mod levels;
 mod lifecycle;
+mod page_work;
 mod readers;
 mod reads;
 mod removed;

@@ -73,6 +73,14 @@ pub struct Offered<E> {
     pub replayed: bool,
 }
 
+impl<E> Offered<E> {
+    /// The same offer with another form of its event.
+    pub fn map<F>(self, convert: impl FnOnce(E) -> F) -> Offered<F> {
+        let Self { position, key, weight, event, failures, replayed } = self;
+        Offered { position, key, weight, event: convert(event), failures, replayed }
+    }
+}
+
 /// The buffer is full, and the overflow strategy is [`Overflow::Error`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BufferFull;

@@ -12,6 +12,7 @@ use super::{
     Attached, ConsumerChannel, ConsumerId, Definition, Emitter, EmitterError, End, Interrupted,
     Loaded, NewConsumer, Order, Reporting, Running, Sent, Source, Start,
 };
+use crate::buffered::BufferedEvent;
 use crate::dispatch::{Demand, Key, Role, Settlement};
 use crate::protected::ERASED;
 use crate::revealed_keys::has_protected_keys;
@@ -44,6 +45,10 @@ impl Emitter {
             Order::Settle(id, settle) => self.settle(id, settle),
             Order::Withhold { consumer, deliveries, park_reason } => {
                 self.withhold(consumer, &deliveries, park_reason.as_deref());
+            }
+            Order::Gone { consumer, delivery } => {
+                self.dispatch.demand(consumer, |demand| demand.add(1));
+                self.dispatch.settle(consumer, delivery, Settlement::Skip, self.now_ms());
             }
             Order::AckUpto { position, answer } => {
                 let read_to = self.dispatch.read_to();
@@ -192,7 +197,8 @@ impl Emitter {
         let (definition, reader) =
             (self.compile_definition(state).await?, self.context.reader.clone());
         let known = Arc::clone(state);
-        let loading = move || Loaded::new(definition, &known, &reader);
+        let budget = self.context.budget.clone();
+        let loading = move || Loaded::new(definition, &known, &reader, &budget);
         let Loaded { definition, dispatch, source, held } =
             self.context.offload.run(loading).await?;
         self.generation = state.generation;
@@ -217,8 +223,11 @@ impl Emitter {
             return Ok(());
         }
         let (reader, definition) = (self.context.reader.clone(), Arc::clone(&self.definition));
+        let budget = self.context.budget.clone();
         let reading = move || {
-            let events = new.into_iter().map(|at| Ok((at, definition.offer_at(at, &reader)?)));
+            let events = new.into_iter().map(|at| {
+                Ok((at, BufferedEvent::of_event(definition.offer_at(at, &reader)?, &budget)))
+            });
             events.collect::<Result<Vec<_>, reckon_engine::engine::ReadError>>()
         };
         let events = self.context.offload.run(reading).await?;

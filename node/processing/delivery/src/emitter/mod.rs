@@ -18,12 +18,13 @@ use std::sync::Arc;
 
 use idle::IdleTimeout;
 pub use order::{Attached, EmitterHandle, Ended, Interrupted, NewConsumer, Order, Running, Sent};
+use reckon_base::budget::{Budget, Part};
 use reckon_base::memory::Pressure;
 use reckon_base::metrics::{Counters, SubscriptionMetrics};
-use reckon_base::offload::Offload;
+use reckon_base::offload::{Lane, Offload};
 use reckon_base::{limits, task};
 use reckon_engine::engine::{
-    ReadError, RecordedEvent, SelectError, StateReader, SubscriptionState, SubscriptionTarget,
+    ReadError, SelectError, StateReader, SubscriptionState, SubscriptionTarget,
 };
 use reckon_raft::proposer::Proposer;
 use release::Releases;
@@ -32,6 +33,7 @@ use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use crate::buffered::BufferedEvent;
 use crate::definition::{Definition, DefinitionError};
 use crate::dispatch::{ConsumerId, Delivery, Dispatch, Offered, Overflow, Role};
 use crate::interests::{Interests, Registered};
@@ -45,6 +47,7 @@ use crate::source::{Source, Start};
 pub struct Context {
     pub reader: StateReader,
     pub offload: Offload,
+    pub budget: Budget,
     pub interests: Interests,
     pub recorder: Recorder,
     pub proposer: Proposer,
@@ -87,7 +90,7 @@ pub struct Emitter {
     generation: u64,
     revision: u64,
     definition: Arc<Definition>,
-    dispatch: Dispatch<RecordedEvent>,
+    dispatch: Dispatch<BufferedEvent>,
     source: Source,
     registration: Registered,
     /// The source has returned all events up to the end of the store.
@@ -121,11 +124,12 @@ impl Emitter {
     ) -> Result<EmitterHandle, EmitterError> {
         context.reader = context.reader.with_claim(state.claim());
         let (state, reader) = (state.clone(), context.reader.clone());
+        let budget = context.budget.clone();
         let (loaded, state) = context
             .offload
             .run(move || {
                 let definition = Definition::of(&state)?;
-                Loaded::new(definition, &state, &reader).map(|loaded| (loaded, state))
+                Loaded::new(definition, &state, &reader, &budget).map(|loaded| (loaded, state))
             })
             .await?;
         let Loaded { definition, dispatch, source, held } = loaded;
@@ -265,7 +269,12 @@ impl Emitter {
         let free_slots = self.dispatch.free_slots();
         let is_beyond_buffer = free_slots == 0 || self.reads_when_full();
         let events_max = if is_beyond_buffer { limits::READ_PAGE_EVENTS_MAX } else { free_slots };
-        let events_max = events_max.min(limits::READ_PAGE_EVENTS_MAX);
+        let page_events_max = if self.has_budget() {
+            limits::READ_PAGE_EVENTS_MAX
+        } else {
+            limits::SCARCE_BUFFER_EVENTS_MAX
+        };
+        let events_max = events_max.min(page_events_max);
         let bytes_max = limits::READ_PAGE_BYTES_MAX;
         let page = if self.source.is_in_memory(&self.context.reader)
             && !self.definition.selector.is_costly()
@@ -276,7 +285,7 @@ impl Emitter {
             let mut source = self.source.clone();
             let reading =
                 move || source.page(&reader, events_max, bytes_max).map(|it| (it, source));
-            let read = self.context.offload.run(reading).await;
+            let read = self.context.offload.run_in(Lane::Scans, reading).await;
             read.map(|(page, source)| {
                 self.source = source;
                 page
@@ -294,17 +303,24 @@ impl Emitter {
             self.channels.values_mut().for_each(|channel| channel.caught_up_sent = false);
         }
         let (reader, definition) = (self.context.reader.clone(), Arc::clone(&self.definition));
-        let keying =
-            move || page.events.into_iter().map(|it| definition.to_offer(it, &reader)).collect();
-        let offers: Result<Vec<_>, _> = if self.definition.reads_for_keys() {
-            self.context.offload.run(keying).await
+        let keying = move || definition.to_offers(page.events, &reader);
+        let keyed = if self.definition.reads_for_keys() || self.definition.has_keys_from_data() {
+            self.context.offload.run_in(Lane::Scans, keying).await
         } else {
             keying()
         };
-        for offered in offers.map_err(|error: ReadError| End::Failed(error.into()))? {
+        let keyed = keyed.map_err(|error| End::Failed(error.into()))?;
+        let buffered_bytes = self.dispatch.weight();
+        for offered in BufferedEvent::of_page(keyed.offers, buffered_bytes, &self.context.budget) {
             if self.dispatch.offer(offered).is_err() {
                 return Err(End::Full);
             }
+        }
+        if let Some(position) = keyed.rest_from {
+            let selector = Arc::clone(&self.definition.selector);
+            self.source = Source::new(selector, Start::Position(position));
+            self.dispatch.set_read_to(position);
+            return Ok(true);
         }
         self.dispatch.set_read_to(self.source.next_position());
         self.caught_up = page.caught_up;
@@ -318,8 +334,9 @@ impl Emitter {
         let (reader, definition) = (self.context.reader.clone(), Arc::clone(&self.definition));
         let reading = move || definition.offer_at(position, &reader);
         let event = self.context.offload.run(reading).await;
+        let event = event.map_err(|error| End::Failed(error.into()))?;
         if let Some(Offered { key, event, .. }) =
-            event.map_err(|error| End::Failed(error.into()))?
+            BufferedEvent::of_event(event, &self.context.budget)
         {
             let reason = OwnReason::TOO_COSTLY.with(steps_max);
             self.dispatch.park_unoffered(position, key, event, reason);
@@ -355,6 +372,19 @@ impl Emitter {
                 || self.dispatch.seeks_other_keys())
             && self.dispatch.weight() < limits::SUBSCRIPTION_BYTES_MAX
             && self.dispatch.unreported_parked().len() < limits::SUBSCRIPTION_UNREPORTED_MAX
+            && (self.needs_events() || self.has_budget())
+    }
+
+    /// Whether the buffer is almost empty, or has no event for an idle consumer.
+    fn needs_events(&self) -> bool {
+        let in_flight = self.dispatch.in_flight();
+        self.dispatch.buffered() + in_flight < limits::SCARCE_BUFFER_EVENTS_MAX
+            || (in_flight == 0 && self.dispatch.wanted() != Some(0))
+    }
+
+    /// Whether the budget has more room than this subscription uses.
+    fn has_budget(&self) -> bool {
+        self.context.budget.has_room(Part::Buffers, self.dispatch.weight())
     }
 
     /// Sends the next deliveries to the consumers in batches, and then that the subscription has caught up.
@@ -363,7 +393,7 @@ impl Emitter {
         let mut batches: BTreeMap<ConsumerId, Batch> = BTreeMap::new();
         while let Some(delivery) = self.dispatch.next(now_ms) {
             let batch = batches.entry(delivery.consumer).or_default();
-            batch.bytes += delivery.event.bytes();
+            batch.bytes += delivery.event.whole_bytes;
             let to = delivery.consumer;
             batch.deliveries.push(delivery);
             if batch.deliveries.len() >= limits::DELIVERIES_MAX
@@ -446,7 +476,7 @@ impl Emitter {
 /// Deliveries that are sent in one message.
 #[derive(Debug, Default)]
 struct Batch {
-    deliveries: Vec<Delivery<RecordedEvent>>,
+    deliveries: Vec<Delivery<BufferedEvent>>,
     bytes: usize,
 }
 
@@ -467,7 +497,7 @@ enum End {
 /// The initial state of an emitter.
 struct Loaded {
     definition: Definition,
-    dispatch: Dispatch<RecordedEvent>,
+    dispatch: Dispatch<BufferedEvent>,
     source: Source,
     held: RevealedKeys,
 }
@@ -478,7 +508,10 @@ impl Loaded {
         definition: Definition,
         state: &SubscriptionState,
         reader: &StateReader,
+        budget: &Budget,
     ) -> Result<Self, EmitterError> {
+        let offer_at =
+            |at| definition.offer_at(at, reader).map(|it| BufferedEvent::of_event(it, budget));
         let start = match &state.progress {
             None => definition.start(state),
             Some(progress) => Start::Position(progress.next_position),
@@ -494,12 +527,12 @@ impl Loaded {
                 continue;
             }
             // An event that was released in the meantime counts as finished.
-            let Some(offered) = definition.offer_at(pending.position, reader)? else { continue };
+            let Some(offered) = offer_at(pending.position)? else { continue };
             // This cannot fail: such events do not count against the buffer.
             let _ = dispatch.offer(Offered { failures: pending.failures, ..offered });
         }
         for &position in &*state.replaying {
-            dispatch.replay(position, definition.offer_at(position, reader)?);
+            dispatch.replay(position, offer_at(position)?);
         }
         Ok(Self { definition, dispatch, source, held })
     }

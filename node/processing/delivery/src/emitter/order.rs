@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use reckon_api::v1;
 use reckon_base::limits;
-use reckon_engine::engine::RecordedEvent;
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::EmitterError;
+use crate::buffered::BufferedEvent;
 use crate::dispatch::{ConsumerId, Delivery, Demand};
 use crate::replay::ReplayPlan;
 
@@ -32,6 +32,11 @@ pub enum Order {
         consumer: ConsumerId,
         deliveries: Vec<u64>,
         park_reason: Option<String>,
+    },
+    /// A delivery was not sent, because its event was removed before it was read again. It counts as finished.
+    Gone {
+        consumer: ConsumerId,
+        delivery: u64,
     },
     /// All events up to the position, inclusive, are processed.
     AckUpto {
@@ -69,7 +74,7 @@ pub struct Attached {
 /// A message to a consumer.
 #[derive(Debug)]
 pub enum Sent {
-    Deliveries(Vec<Delivery<RecordedEvent>>),
+    Deliveries(Vec<Delivery<BufferedEvent>>),
     /// All events below the position are delivered, to this consumer or to others.
     CaughtUp(u64),
     /// The new role of the consumer.

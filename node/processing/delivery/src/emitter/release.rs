@@ -5,12 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use reckon_base::{limits, task};
-use reckon_engine::engine::{
-    Command, ReadError, RecordedEvent, SubscriptionCommand, SubscriptionTarget, Unpark,
-};
+use reckon_engine::engine::{Command, ReadError, SubscriptionCommand, SubscriptionTarget, Unpark};
 use reckon_raft::proposer::ProposeError;
 
 use super::{Context, Emitter, End, Order};
+use crate::buffered::BufferedEvent;
 use crate::definition::Definition;
 use crate::dispatch::{Key, ParkedEvent};
 use crate::replay::{self, ReplayPlan, Requested};
@@ -72,7 +71,7 @@ impl Releases {
     }
 
     /// Notes a written report with these parked events.
-    pub fn note_report(&mut self, parked: &[ParkedEvent<RecordedEvent>]) {
+    pub fn note_report(&mut self, parked: &[ParkedEvent<BufferedEvent>]) {
         self.is_due = true;
         for event in parked.iter().filter(|event| event.holds_key) {
             let from = self.parked_from.entry(Arc::clone(&event.key)).or_insert(event.position);

@@ -4,12 +4,13 @@
 use std::time::Duration;
 
 use reckon_base::{limits, task};
-use reckon_engine::engine::{Advance, FeatureLevel, Parked, Progress, ReadError, RecordedEvent};
+use reckon_engine::engine::{Advance, FeatureLevel, Parked, Progress, ReadError};
 use reckon_raft::proposer::ProposeError;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{Context, Emitter, End, Releases};
+use crate::buffered::BufferedEvent;
 use crate::dispatch::{Dispatch, KEY_IS_HELD, Key, ParkedEvent, Reported};
 use crate::protected::{Protector, escape};
 
@@ -28,7 +29,7 @@ pub(super) struct Reporting {
 
 #[derive(Debug)]
 struct InProgress {
-    reported: Reported<RecordedEvent>,
+    reported: Reported<BufferedEvent>,
     written: oneshot::Receiver<Result<(), ProposeError>>,
 }
 
@@ -60,14 +61,14 @@ impl Reporting {
     }
 
     /// The parked events of the report in progress.
-    pub fn parked(&self) -> &[ParkedEvent<RecordedEvent>] {
+    pub fn parked(&self) -> &[ParkedEvent<BufferedEvent>] {
         self.in_progress.as_ref().map_or(&[], |it| &it.reported.parked)
     }
 
     /// Sets the held keys to those of the replicated state, and of the report that may not be part of it yet.
     pub fn set_held(
         &self,
-        dispatch: &mut Dispatch<RecordedEvent>,
+        dispatch: &mut Dispatch<BufferedEvent>,
         written: impl Iterator<Item = (Key, u64)>,
     ) {
         let parked = self.parked().iter();
@@ -79,7 +80,7 @@ impl Reporting {
     /// whether a report was written.
     fn collect_result(
         &mut self,
-        dispatch: &mut Dispatch<RecordedEvent>,
+        dispatch: &mut Dispatch<BufferedEvent>,
         releases: &mut Releases,
     ) -> bool {
         if self.ended.is_none()
@@ -217,7 +218,7 @@ const REPORT_RETRY: Duration = Duration::from_millis(200);
 async fn record(
     context: &Context,
     advance: Advance,
-    parked: Vec<ParkedEvent<RecordedEvent>>,
+    parked: Vec<ParkedEvent<BufferedEvent>>,
     protects_keys: bool,
 ) -> Result<(), ProposeError> {
     let needs_keys = parked.iter().any(|it| it.event.key_id().is_some());
@@ -237,7 +238,7 @@ async fn record(
 }
 
 fn journal_entry(
-    parked: &ParkedEvent<RecordedEvent>,
+    parked: &ParkedEvent<BufferedEvent>,
     protector: Protector<'_>,
     protects_keys: bool,
 ) -> Result<Parked, ReadError> {
@@ -262,10 +263,13 @@ fn journal_entry(
 #[cfg(test)]
 mod tests {
     use reckon_api::v1;
+    use reckon_base::budget::Budget;
+    use reckon_engine::engine::RecordedEvent;
     use reckon_engine::event::{EventDraft, encode_record};
     use uuid::Uuid;
 
     use super::*;
+    use crate::dispatch::Offered;
 
     #[test]
     fn key_stays_held_during_its_report() {
@@ -273,7 +277,11 @@ mod tests {
         let mut dispatch = Dispatch::new((&definition).into(), 0);
         let record = encode_record("a", &[EventDraft::new(Uuid::nil(), "T", b"")]).unwrap();
         let event = RecordedEvent::from_record(record, 0, 0, 0);
-        dispatch.park_unoffered(0, "a".into(), event, String::new());
+        let key = "a".into();
+        let offered = Offered { position: 0, key, weight: 0, event, failures: 0, replayed: false };
+        let Offered { key, event, .. } =
+            BufferedEvent::of_event(Some(offered), &Budget::new(1)).unwrap();
+        dispatch.park_unoffered(0, key, event, String::new());
         let mut reporting = Reporting::new(dispatch.progress());
         let (reported, written) = (dispatch.report(), oneshot::channel().1);
         reporting.in_progress = Some(InProgress { reported, written });

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use reckon_base::limits;
 use reckon_engine::engine::links::{LinkAdvance, LinkRun, LinkTally, link_stream};
-use reckon_engine::engine::{ReadError, RecordedEvent, StateReader};
+use reckon_engine::engine::{PageWork, ReadError, RecordedEvent, StateReader};
 use reckon_engine::event::{
     DEFAULT_CONTENT_TYPE, EventDraft, RecordView, encode_record, hinted_version, is_json,
     metadata_version, plain_json,
@@ -153,17 +153,16 @@ impl Deriver {
     fn derive_batch<'a>(&self, events: &'a [RecordedEvent]) -> Vec<Derivation<'a>> {
         let mut derivations = Vec::with_capacity(events.len());
         let mut bytes = 0;
-        let mut steps = 0;
+        let mut work = PageWork::default();
         for event in events {
             let view = event.event();
             let input = Input::new(event, &view);
             let derivation = self.derive(event, &input, &mut bytes);
-            steps += input.steps();
+            work.add_steps(input.steps());
             let has_failed = derivation.is_err() && !self.definition.skip_failed;
             derivations.push(derivation);
             // A transform can make events much larger, and can take long.
-            if has_failed || bytes >= limits::LINK_BATCH_BYTES || steps >= limits::LINK_BATCH_STEPS
-            {
+            if has_failed || bytes >= limits::LINK_BATCH_BYTES || work.is_spent() {
                 break;
             }
         }

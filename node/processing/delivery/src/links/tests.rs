@@ -308,7 +308,7 @@ fn costly_filter_ends_its_batch_early() {
     for _ in 0..40 {
         store.append("orders-1", &format!("\"{}\"", "a".repeat(2_000)), b"");
     }
-    assert_eq!(store.catch_up(), 2);
+    assert_eq!(store.catch_up(), 3);
     assert_eq!(store.counters(), [40, 0, 40]);
 }
 

@@ -63,3 +63,20 @@ fn events_before_an_undecidable_one_are_returned() {
         assert_eq!(undecidable_position(&source.page(&reader, 100, 1 << 20).unwrap_err()), Some(4));
     }
 }
+
+#[test]
+fn costly_selector_continues_after_short_pages() {
+    let reader = store(&[5; 900]);
+    for stream in [false, true] {
+        let mut source = Source::new(selector(stream), Start::Beginning);
+        let mut page = source.page(&reader, 1_000, 1 << 20).unwrap();
+        assert!(!page.caught_up, "the steps end the first page");
+        let mut events = page.events;
+        while !page.caught_up {
+            assert_eq!(source.next_position(), events.len() as u64);
+            page = source.page(&reader, 1_000, 1 << 20).unwrap();
+            events.extend(page.events);
+        }
+        assert!(events.iter().map(|event| event.position).eq(0..900));
+    }
+}

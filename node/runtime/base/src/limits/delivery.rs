@@ -14,9 +14,6 @@ use super::{
 /// notify.
 pub const NOTIFY_RECORDS_MAX: usize = 256;
 
-/// Follower streams on one node. An idle one takes some tens of KiB, most of it for its HTTP/2 stream.
-pub const FOLLOWERS_MAX: usize = 20_000;
-
 /// Most events on a page that is read on a request thread instead of a blocking thread. Also how far a reader
 /// of all events may be behind for that. Such a page takes well under a millisecond.
 pub const LIVE_PAGE_EVENTS_MAX: usize = 256;
@@ -78,9 +75,6 @@ pub const SUBSCRIPTION_LOSSES_MIN: u32 = 3;
 /// Most unprocessed events that a subscription checkpoint lists below processed ones. Processed events after
 /// the last listed one are delivered again after a change of the leader.
 pub const SUBSCRIPTION_PENDING_MAX: usize = 4_096;
-
-/// Consumers of all subscriptions on one node.
-pub const NODE_CONSUMERS_MAX: usize = 10_000;
 
 /// Bytes of pending events and of events read ahead, after which a subscription reads no more.
 pub const SUBSCRIPTION_BYTES_MAX: usize = 32 << 20;

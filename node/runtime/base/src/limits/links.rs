@@ -15,9 +15,6 @@ pub const LINK_EVENT_BYTES_MAX: usize = EVENT_BYTES_MAX + (4 << 10);
 /// A batch ends with the derived event that reaches this size. Appends of clients wait behind a batch in the log.
 pub const LINK_BATCH_BYTES: usize = 512 << 10;
 
-/// A batch ends after this many steps of expressions, so that a costly link frees its thread for other links.
-pub const LINK_BATCH_STEPS: u64 = 1_000_000;
-
 /// Most derived events in one record. A read of one event loads its whole record.
 pub const LINK_RECORD_EVENTS_MAX: usize = 100;
 
@@ -54,7 +51,7 @@ pub const LINK_STATUS_WAIT_MAX: Duration = Duration::from_secs(1);
 /// The interval at which such a call checks the task.
 pub const LINK_STATUS_INTERVAL: Duration = Duration::from_millis(5);
 
-/// Most pages that are read to count the lag of a link. They cover its unwritten positions.
+/// Most pages that are read to count the lag of a link. They cover its unwritten positions, if the events are small.
 pub const LINK_LAG_PAGES_MAX: usize = 20;
 
 /// Longest error of a link in the replicated state.

@@ -14,8 +14,6 @@ pub const MULTIPLEXED_RESPONSE_BYTES: usize = 128 << 10;
 pub const MULTIPLEXED_IN_FLIGHT_MAX: usize = 1024;
 /// Bytes of the reads of one call that may wait for the client. Further reads are declined.
 pub const MULTIPLEXED_UNSENT_BYTES_MAX: usize = 4 << 20;
-/// The same for all calls of a node.
-pub const MULTIPLEXED_NODE_UNSENT_BYTES_MAX: usize = 16 << 20;
 /// Items that share a task. A larger request uses several threads.
 pub const MULTIPLEXED_ITEMS_PER_TASK: usize = 64;
 

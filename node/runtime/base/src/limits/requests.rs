@@ -74,18 +74,12 @@ pub const APPEND_BATCH_IN_FLIGHT_BYTES_MAX: usize = 2 * APPEND_BYTES_MAX;
 pub const STREAM_SILENCE_INTERVAL: Duration = Duration::from_secs(25);
 /// Concurrent requests on one client connection.
 pub const CONNECTION_STREAMS_MAX: u32 = connection::CALLS_MAX;
-// All streams without an end leave room for thousands of other calls.
-const _: () = assert!(
-    CONNECTION_STREAMS_MAX as usize
-        >= super::FOLLOWERS_MAX + super::NODE_CONSUMERS_MAX + super::WATCHES_MAX + 8_192
-);
 /// Unread bytes of requests on one client connection: the windows of four calls, so that a call that the node has
 /// stopped reading blocks no other.
 pub const CLIENT_WINDOW_BYTES: u32 = 4 << 20;
 /// Unread bytes of the answers to one forwarded call. Each slow consumer on a follower takes this much memory.
 pub const FORWARD_WINDOW_BYTES: u32 = 512 << 10;
-/// Time that a client has to receive a page of a read. After it, the read is cancelled and its slot is
-/// released.
+/// Time that a client has to receive a message that takes memory. After it, the call may be ended.
 pub const READ_STALL_MAX: Duration = Duration::from_secs(30);
 /// Time after which a long scan reports its position: by a part of a count, or by a batch without events.
 pub const SCAN_REPORT_INTERVAL: Duration = Duration::from_secs(1);

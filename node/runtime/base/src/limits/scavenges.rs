@@ -2,15 +2,15 @@
 
 use std::time::Duration;
 
-/// Streams whose cuts are chosen without a pause, so that other reads get a turn.
+/// Most streams whose cuts are chosen without a pause, so that other reads get a turn.
 pub const SCAVENGE_STEP_STREAMS: usize = 32;
 /// How often the cuts of a page are chosen, if subscriptions change each time before the events are removed.
 pub const SCAVENGE_ATTEMPTS_MAX: usize = 10;
 /// Pending, parked and replayed events of all subscriptions that a scavenge remembers one by one. With more, it keeps
 /// every event from the first of the others on.
 pub const SCAVENGE_NEEDED_EVENTS_MAX: usize = 50_000;
-/// Pages that are read to find the first event that a subscription needs. Each covers a bounded number of records. If
-/// they do not suffice, the scavenge keeps the events after them.
+/// Pages of one search for the events that a subscription needs. If they do not suffice, the scavenge keeps the events
+/// after them.
 pub const SCAVENGE_NEEDS_PAGES_MAX: usize = 20;
 /// Concurrent scavenges on one node.
 pub const SCAVENGES_MAX: usize = 4;

@@ -9,9 +9,6 @@ pub const UPCAST_PAGE_BYTES: usize = 3 << 19;
 /// A page ends after this many transforms, so that long chains do not occupy a thread for long.
 pub const UPCAST_PAGE_TRANSFORMS: usize = 4_000;
 
-/// A page ends after this many steps of expressions.
-pub const UPCAST_PAGE_STEPS: u64 = 1_000_000;
-
 /// The upcast of one event fails if it needs another transform after this many steps of expressions.
 pub const UPCAST_EVENT_STEPS_MAX: u64 = 5_000_000;
 

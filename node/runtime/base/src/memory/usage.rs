@@ -10,6 +10,7 @@ use std::{fmt, fs, io};
 /// The folder in which a container sees its control group.
 pub const CGROUP: &str = "/sys/fs/cgroup";
 const MEMINFO: &str = "/proc/meminfo";
+const HIGH: &str = "memory.high";
 const KIB: u64 = 1024;
 
 /// Memory in use and the memory limit, in bytes.
@@ -68,7 +69,11 @@ impl SystemMemory {
     fn group(&self, machine_total: u64) -> Result<Option<(&'static GroupFiles, u64)>, MemoryError> {
         for files in &GROUP_FILES {
             let Some(text) = read_if_exists(&self.cgroup.join(files.limit))? else { continue };
-            let limit = files.parse_limit(&text)?;
+            let mut limit = files.parse_limit(&text)?;
+            // Above this one, the kernel throttles the group until it is useless.
+            if let Some(text) = read_if_exists(&self.cgroup.join(HIGH))? {
+                limit = limit.into_iter().chain(files.parse_limit(&text)?).min();
+            }
             return Ok(limit.filter(|&limit| limit < machine_total).map(|limit| (files, limit)));
         }
         // The root group of a machine has no such file.
@@ -243,6 +248,14 @@ mod tests {
 
     fn usage(cgroup: &[(&str, &str)]) -> Result<MemoryUsage, MemoryError> {
         source(cgroup).1.usage()
+    }
+
+    #[test]
+    fn lower_of_max_and_high_is_the_limit() {
+        for (max, high, limit) in [("max", "500", 500), ("400", "500", 400), ("400", "max", 400)] {
+            let (_folder, source) = source(&[("memory.max", max), ("memory.high", high)]);
+            assert_eq!(source.limit(), Some(limit), "{max} {high}");
+        }
     }
 
     #[test]

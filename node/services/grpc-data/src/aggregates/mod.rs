@@ -210,7 +210,8 @@ impl AggregatesService {
             let versions =
                 checks_versions.then(|| SeenVersions::new(self.upcasts.upcaster(&member)));
             let metrics = self.admission.metrics();
-            let run = Run { member: &member, metrics, deadline, upcaster, versions };
+            let holder = self.admission.budget().holder(None);
+            let run = Run { member: &member, metrics, deadline, holder, upcaster, versions };
             let (aggregate, covered) = run.aggregate(selection, start).await?;
             if accepts && covered.upcast_failures.is_some() {
                 // A snapshot with revisions would hide the unconverted events from later folds.

@@ -4,8 +4,10 @@
 use std::sync::Arc;
 
 use reckon_api::{Reason, v1};
+use reckon_base::budget::{Holder, Part};
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
+use reckon_base::offload::Lane;
 use reckon_data::aggregate::{Aggregate, StreamSet};
 use reckon_data::schemas::upcast::{Converted, Upcaster};
 use reckon_engine::engine::{Direction, Page, RecordedEvent, Snapshot, StateReader};
@@ -24,6 +26,7 @@ pub(super) struct Run<'a> {
     pub member: &'a Member,
     pub metrics: &'a Metrics,
     pub deadline: StepDeadline,
+    pub holder: Holder,
     /// `None`: events are aggregated as they are stored.
     pub upcaster: Option<Upcaster>,
     /// Empty. `None`: schema versions are not compared.
@@ -130,6 +133,7 @@ impl Run<'_> {
     ) -> Result<(Partial<A>, Result<(), Status>), Status> {
         let Some(first) = events.first else { return Ok((partial, Ok(()))) };
         let mut read = self.read_page(events, first).await?;
+        let mut share = None;
         loop {
             let (Page { events: found, next }, lacks) = match read {
                 Ok(page) => page,
@@ -143,7 +147,9 @@ impl Run<'_> {
             let Some(next) = next else { return adding.await };
             let memory = self.member.intake().memory();
             memory.count_taken(limits::READ_PAGE_BYTES_MAX as u64);
-            let (added, following) = if memory.pressure().reads_ahead() {
+            let ahead = self.holder.try_take(Part::Ahead, limits::READ_PAGE_BYTES_MAX);
+            let ahead = ahead.filter(|_| memory.pressure().reads_ahead());
+            let (added, following) = if ahead.is_some() {
                 let (added, following) = tokio::join!(adding, self.read_page(events, next));
                 (added, Some(following))
             } else {
@@ -151,6 +157,7 @@ impl Run<'_> {
             };
             let (updated, outcome) = added?;
             partial = updated;
+            drop(std::mem::replace(&mut share, ahead));
             if outcome.is_err() {
                 return Ok((partial, outcome));
             }
@@ -158,6 +165,8 @@ impl Run<'_> {
                 following?
             } else {
                 self.pause_for_memory().await?;
+                let turn = self.holder.take(limits::READ_PAGE_BYTES_MAX);
+                share = Some(admission::wait_for_turn(self.deadline.next(), turn).await?);
                 self.read_page(events, next).await?
             };
         }
@@ -199,8 +208,10 @@ impl Run<'_> {
         F: FnOnce(&StateReader) -> T + Send + 'static,
         T: Send + 'static,
     {
-        admission::read_state(self.member, self.deadline.next(), move |reader| Ok(work(reader)))
-            .await
+        admission::read_in(Lane::Scans, self.member, self.deadline.next(), move |reader| {
+            Ok(work(reader))
+        })
+        .await
     }
 }
 

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use prost::Message as _;
 use reckon_api::v1;
 use reckon_base::limits;
-use reckon_engine::engine::{ReadError, StateReader};
+use reckon_base::offload::Lane;
+use reckon_engine::engine::{PageWork, ReadError, StateReader};
 use reckon_raft::Member;
 use reckon_requests::{admission, wire};
 use tokio::time::Instant;
@@ -45,7 +46,7 @@ pub(super) async fn find(
     let losses = watch_losses();
     while chain.next.is_some() {
         let watch = Arc::clone(&losses);
-        chain = admission::read_state(member, deadline, move |reader| {
+        chain = admission::read_in(Lane::Reads, member, deadline, move |reader| {
             chain.step(&reader.with_watch(&watch))?;
             Ok(chain)
         })
@@ -63,8 +64,9 @@ pub(super) async fn find(
 impl Chain {
     /// Adds the next causes, with bounded work.
     fn step(&mut self, reader: &StateReader) -> Result<(), ReadError> {
+        let mut work = PageWork::default();
         for _ in 0..limits::CAUSATION_STEP_SEARCHES {
-            let Some(id) = self.next.take() else { break };
+            let Some(id) = self.next.take_if(|_| !work.is_spent()) else { break };
             let is_full = self.answer.events.len() == limits::CAUSATION_CHAIN_EVENTS_MAX
                 || self.bytes >= limits::CAUSATION_CHAIN_BYTES_MAX;
             if self.found.contains(&reckon_api::event_id(&id)) {
@@ -74,6 +76,7 @@ impl Chain {
                     self.answer.truncated = true;
                     break;
                 }
+                work.add_bytes(event.record().bytes().len());
                 self.next = named_cause(&event).map(str::to_owned);
                 let event = wire::detached_event(&event);
                 self.found.insert(reckon_api::event_id(&event.event_id));

@@ -6,7 +6,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use reckon_api::v1;
+use reckon_base::limits;
 use reckon_base::metrics::ReadKind;
+use reckon_base::offload::Lane;
 use reckon_data::causation::{Explorer, Start};
 use reckon_engine::engine::{
     AllRead, Direction, LossWatch, Page, ReadError, RecordedEvent, Referrers, StateReader,
@@ -54,10 +56,14 @@ impl CausationService {
         A: Future<Output = Result<(T, usize), Status>>,
     {
         let observed = self.admission.observe_read(kind, consistency.as_ref());
-        let answer = match self.admission.admit_read(consistency, deadline).await {
-            Ok((_slot, member)) => read(member).await,
-            Err(status) => Err(status),
+        let answering = async {
+            let (_slot, member) = self.admission.admit_read(consistency, deadline).await?;
+            let holder = self.admission.budget().holder(None);
+            let turn = holder.take(limits::READ_PAGE_BYTES_MAX);
+            let _page = admission::wait_for_turn(deadline, turn).await?;
+            read(member).await
         };
+        let answer = answering.await;
         if let Ok((_, events)) = &answer {
             observed.events(*events);
         }
@@ -82,7 +88,7 @@ impl CausationService {
             let has_none = page.events.is_empty() && page.next.is_none() && page_token.is_empty();
             if has_none && removed.is_none() {
                 let id = event_id.clone();
-                let event = admission::read_state(&member, deadline, move |reader| {
+                let event = admission::read_in(Lane::Reads, &member, deadline, move |reader| {
                     find_event(reader, &id, include_system)
                 });
                 event.await?.ok_or_else(|| wire::unknown_event(&event_id))?;
@@ -99,7 +105,7 @@ impl CausationService {
         let v1::CauseRequest { event_id, include_system, consistency } = request.into_inner();
         wire::check_reference_id("event_id", &event_id)?;
         self.answer(ReadKind::Cause, consistency, deadline, move |member| async move {
-            let found = admission::read_state(&member, deadline, move |reader| {
+            let found = admission::read_in(Lane::Reads, &member, deadline, move |reader| {
                 Ok(cause_of(reader, &event_id, include_system))
             });
             let cause = found.await??;
@@ -160,7 +166,7 @@ impl CausationService {
         self.answer(ReadKind::Graph, request.consistency, deadline, move |member| async move {
             let start_losses = watch_losses();
             let watch = Arc::clone(&start_losses);
-            let begun = admission::read_state(&member, deadline, move |reader| {
+            let begun = admission::read_in(Lane::Reads, &member, deadline, move |reader| {
                 // This event belongs to the graph regardless of the times.
                 if let Start::Event(id) = &start {
                     find_event(&reader.with_watch(&watch), id, include_system)?;
@@ -173,7 +179,7 @@ impl CausationService {
             let losses = LossWatch::new(asked_us, u64::MAX);
             loop {
                 let watch = Arc::clone(&losses);
-                let stepping = admission::read_state(&member, deadline, move |reader| {
+                let stepping = admission::read_in(Lane::Reads, &member, deadline, move |reader| {
                     let is_complete = explorer.step(&reader.with_watch(&watch))?;
                     Ok((explorer, is_complete))
                 });
@@ -206,7 +212,7 @@ impl Asked {
         let (referrers, losses) = (Arc::new(referrers), watch_losses());
         loop {
             let (referrers, watch) = (Arc::clone(&referrers), Arc::clone(&losses));
-            let reading = admission::read_state(member, deadline, move |reader| {
+            let reading = admission::read_in(Lane::Reads, member, deadline, move |reader| {
                 let read = AllRead { from, include_system, events_max, ..AllRead::default() };
                 reader.with_watch(&watch).referrers(&referrers, &read)
             });

@@ -7,7 +7,8 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use reckon_api::v1::ReaderCheckpoint;
-use reckon_base::limits::{APPEND_EVENTS_MAX, READ_PAGE_BYTES_MAX, READ_PAGE_EVENTS_MAX};
+use reckon_base::budget::{Fitted, Room};
+use reckon_base::limits::APPEND_EVENTS_MAX;
 use reckon_delivery::source::{Source, Start};
 use reckon_engine::engine::holds::Claim;
 use reckon_engine::engine::{ReadError, RecordedEvent, StateReader, SubscriptionState};
@@ -27,6 +28,8 @@ pub struct EventQueue {
     /// The position and time of the last event, if its append may continue.
     open: Option<(u64, u64)>,
     pub losses: Losses,
+    /// Those of the last page.
+    pub fitted: Fitted,
 }
 
 /// A position below which all events are read.
@@ -58,14 +61,16 @@ impl EventQueue {
         losses.begin(reader, state, from, begin)?;
         let mut source = Source::new(selector, Start::Position(begin));
         source.begin(reader)?;
-        Ok(Self { source, claim, start, events: VecDeque::new(), open: None, losses })
+        let fitted = Fitted::default();
+        Ok(Self { source, claim, start, events: VecDeque::new(), open: None, losses, fitted })
     }
 
     /// Reads a page. Returns the position up to which its events should be sent.
-    pub fn read(&mut self, reader: &StateReader) -> Result<Bound, ReadError> {
+    pub fn read(&mut self, reader: &StateReader, room: &Room) -> Result<Bound, ReadError> {
         let (reader, from) = (reader.with_claim(self.claim), self.source.next_position());
         let watched = self.losses.watch(&reader, from)?;
-        let page = self.source.page(&watched, READ_PAGE_EVENTS_MAX, READ_PAGE_BYTES_MAX)?;
+        let (page, fitted) = self.source.page_within(&watched, room)?;
+        self.fitted = fitted;
         self.losses.check(&reader, from)?;
         let mut between = None;
         for event in page.events.into_iter().filter(|event| has_started(self.start, event)) {

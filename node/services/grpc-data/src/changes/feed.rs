@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use reckon_api::v1::change_item::Kind;
 use reckon_api::{Reason, v1};
+use reckon_base::budget::{Fitted, Room};
 use reckon_data::schemas::upcast::Upcaster;
 use reckon_delivery::definition::Definition;
 use reckon_delivery::{erasures, removals};
@@ -114,7 +115,12 @@ impl Feed {
         self.queue.source.is_in_memory(&self.member.reader())
     }
 
-    pub fn next_batch(&mut self) -> Result<v1::ChangeBatch, Status> {
+    /// The shares of the last page that was read.
+    pub fn take_fitted(&mut self) -> Fitted {
+        std::mem::take(&mut self.queue.fitted)
+    }
+
+    pub fn next_batch(&mut self, room: &Room) -> Result<v1::ChangeBatch, Status> {
         if let Some(failure) = self.failure.take() {
             return Err(failure);
         }
@@ -126,7 +132,7 @@ impl Feed {
             self.bound.is_end = false;
             return self.finish(Vec::new());
         }
-        let changes = self.read(&reader, upcaster.as_ref()).map_err(wire::read_failed)?;
+        let changes = self.read(&reader, upcaster.as_ref(), room).map_err(wire::read_failed)?;
         let has_event = matches!(changes.last(), Some(Kind::Event(_)));
         if let Some(failure) = self.failure.take_if(|_| !has_event) {
             return Err(failure);
@@ -154,6 +160,7 @@ impl Feed {
         &mut self,
         reader: &StateReader,
         upcaster: Option<&Upcaster>,
+        room: &Room,
     ) -> Result<Vec<Kind>, ReadError> {
         let history = checkpoint::history(&self.member);
         // An event loses its data if its key is erased when it is converted. So none follows its erasure with data.
@@ -161,7 +168,7 @@ impl Feed {
             erasures::list(reader, history, self.checkpoint.erasures.get_or_insert_default())?;
         let mut changes: Vec<_> = erased.into_iter().map(Kind::ErasedKeyId).collect();
         if self.events.is_empty() {
-            self.advance(reader)?;
+            self.advance(reader, room)?;
         }
         for event in self.convert_events(upcaster) {
             let earlier = self.removals.partition_point(|it| it.position < event.position);
@@ -186,7 +193,7 @@ impl Feed {
     }
 
     /// Reads the next events and removals, and moves the checkpoint behind them.
-    fn advance(&mut self, reader: &StateReader) -> Result<(), ReadError> {
+    fn advance(&mut self, reader: &StateReader, room: &Room) -> Result<(), ReadError> {
         let checkpoint = &mut self.checkpoint;
         if checkpoint.lacks_removals {
             self.removals =
@@ -195,7 +202,7 @@ impl Feed {
             return Ok(());
         }
         if checkpoint.next_position >= self.bound.position {
-            self.bound = self.queue.read(reader)?;
+            self.bound = self.queue.read(reader, room)?;
         }
         let from = checkpoint.next_position.max(checkpoint.removals_from);
         let page = removals::within(reader, &self.quiet_selector, from..self.bound.position)?;

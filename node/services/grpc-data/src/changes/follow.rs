@@ -4,18 +4,20 @@ use std::sync::Arc;
 
 use futures::{StreamExt as _, stream};
 use reckon_api::v1;
+use reckon_base::budget::{Fitted, Holder, Share};
 use reckon_base::limits::CHANGES_TICK;
 use reckon_base::metrics::FollowerObserved;
+use reckon_base::offload::Lane;
 use reckon_delivery::interests::Registered;
 use reckon_member::node::Node;
 use reckon_raft::Member;
 use reckon_requests::answer::Pages;
 use reckon_requests::{admission, wire};
-use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Request, Status};
 
 use super::feed::Feed;
 use super::{ChangesService, catch_up, checkpoint};
+use crate::read_ahead::wait_for_room;
 use crate::stall_guard::StallGuard;
 use crate::subscriptions::{find, wait_for_memory};
 
@@ -28,7 +30,9 @@ struct Call {
     feed: Box<Feed>,
     registered: Registered,
     is_caught_up: bool,
-    _slot: OwnedSemaphorePermit,
+    holder: Holder,
+    last_page: Fitted,
+    _slot: Share,
     _observed: FollowerObserved,
 }
 
@@ -37,8 +41,9 @@ impl ChangesService {
         &self,
         request: Request<v1::FollowChangesRequest>,
     ) -> Result<Pages<v1::ChangeBatch>, Status> {
+        let holder = self.admission.holder(&request);
         let (deadline, request) = (self.admission.deadline(&request), request.into_inner());
-        let slot = self.admission.count_refusal(self.subscriptions.followers.enter())?;
+        let slot = self.admission.count_refusal(self.admission.enter_stream())?;
         let member = self.admission.open_store()?;
         let stalls = StallGuard::admit(&member, None, deadline).await?;
         catch_up(&member, deadline).await?;
@@ -63,6 +68,8 @@ impl ChangesService {
             registered: self.subscriptions.interests().register(feed.selector.interest()),
             feed: Box::new(feed),
             is_caught_up: false,
+            holder,
+            last_page: Fitted::default(),
             _slot: slot,
             _observed: self.admission.metrics().subscriptions().count_follower(),
         };
@@ -81,7 +88,10 @@ impl Call {
             wait_for_memory(&self.node, &self.member).await?;
         }
         let mut feed = self.feed;
-        let (batch, feed) = self.member.offload().run(move || (feed.next_batch(), feed)).await;
+        let room = wait_for_room(&self.node, &self.holder, self.last_page).await?;
+        let reading = move || (feed.next_batch(&room), feed);
+        let (batch, mut feed) = self.member.offload().run_in(Lane::Scans, reading).await;
+        self.last_page = feed.take_fitted().released();
         self.feed = feed;
         // After the read: the store holds no events for a deleted subscription.
         if self

@@ -10,7 +10,7 @@ use reckon_data::aggregate::have_same_values;
 use reckon_data::schemas::upcast::Upcaster;
 use reckon_delivery::source::Source;
 use reckon_engine::engine::{
-    AllRead, HasKey, Query, QueryItem, RecordedEvent, Select, SelectError, StateReader,
+    AllRead, HasKey, PageWork, Query, QueryItem, RecordedEvent, Select, SelectError, StateReader,
 };
 use reckon_engine::filter::selector::Selector;
 use reckon_requests::wire;
@@ -114,7 +114,7 @@ impl Select for OfTypes {
         }
     }
 
-    fn selects(&self, event: &RecordedEvent) -> Result<bool, SelectError> {
-        Ok(self.types.selects(event)? && self.selector.selects(event)?)
+    fn evaluate(&self, event: &RecordedEvent, work: &mut PageWork) -> Result<bool, SelectError> {
+        Ok(self.types.evaluate(event, work)? && self.selector.evaluate(event, work)?)
     }
 }

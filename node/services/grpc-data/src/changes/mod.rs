@@ -53,7 +53,7 @@ impl ChangesService {
     ) -> Result<v1::ListErasedKeysResponse, Status> {
         let (deadline, request) = (self.admission.deadline(&request), request.into_inner());
         let saved = checkpoint::parse(&request.checkpoint)?;
-        let _slot = self.admission.count_refusal(self.subscriptions.followers.enter())?;
+        let _slot = self.admission.count_refusal(self.admission.enter_read())?;
         let member = self.admission.open_store()?;
         catch_up(&member, deadline).await?;
         let state = find(&member.reader(), request.subscription.as_ref())?.state;

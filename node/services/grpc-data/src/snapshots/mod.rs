@@ -60,7 +60,8 @@ impl SnapshotsService {
     ) -> Result<v1::LoadSnapshotResponse, Status> {
         let deadline = self.admission.deadline(&request);
         let observed = self.admission.metrics().snapshots().observe(SnapshotOperation::Load);
-        let answer = self.load_snapshot(request.into_inner(), deadline).await;
+        let holder = self.admission.holder(&request);
+        let answer = self.load_snapshot(request.into_inner(), &holder, deadline).await;
         observed.finish(&answer);
         self.admission.count_refusal(answer)
     }

@@ -2,7 +2,9 @@
 //! consistency requires.
 
 use reckon_api::v1;
+use reckon_base::budget::Holder;
 use reckon_base::limits;
+use reckon_base::offload::Lane;
 use reckon_engine::engine::{FeatureLevel, ReadError, StateReader};
 use reckon_requests::{admission, level, wire};
 use tokio::time::Instant;
@@ -14,23 +16,41 @@ impl SnapshotsService {
     pub(super) async fn load_snapshot(
         &self,
         request: v1::LoadSnapshotRequest,
+        holder: &Holder,
         deadline: Instant,
     ) -> Result<v1::LoadSnapshotResponse, Status> {
         let v1::LoadSnapshotRequest { stream_id, at, schema_version, consistency } = request;
         wire::check_stream_id(&stream_id)?;
         let at = wire::snapshot_at(at);
         let schema_version = wire::snapshot_schema_version(schema_version)?;
-        let wanted = stream_id.clone();
-        let found = self.read(consistency, deadline, move |reader| {
-            if let Some(snapshot) = reader.load_snapshot(&wanted, at, schema_version)? {
-                return Ok(Ok(snapshot));
+        let (_slot, member) = self.admission.admit_read(consistency, deadline).await?;
+        level::require(&member, FeatureLevel::SNAPSHOTS)?;
+        let mut room = holder.room();
+        let (snapshot, _fitted) = loop {
+            let wanted = stream_id.clone();
+            let loading = admission::read_in(Lane::Reads, &member, deadline, move |reader| {
+                let Some(snapshot) = reader.load_snapshot(&wanted, at, schema_version)? else {
+                    let all = reader.snapshots(&wanted)?;
+                    let erased = all.find(at, schema_version).map(|it| it.version);
+                    let removed = removed_below(reader, &wanted)?;
+                    return Ok(Err(wire::no_snapshot(
+                        &wanted,
+                        at,
+                        schema_version,
+                        removed,
+                        erased,
+                    )));
+                };
+                let (_count, fitted) = room.fit(std::iter::once(snapshot.data.len()));
+                Ok(Ok(((!fitted.lacks_room()).then_some(snapshot), fitted)))
+            });
+            match loading.await?? {
+                (Some(snapshot), fitted) => break (snapshot, fitted),
+                (None, fitted) => {
+                    room = admission::wait_for_turn(deadline, holder.room_after(fitted)).await?;
+                }
             }
-            let erased = reader.snapshots(&wanted)?.find(at, schema_version).map(|it| it.version);
-            Ok(Err((removed_below(reader, &wanted)?, erased)))
-        });
-        let snapshot = found.await?.map_err(|(removed, erased)| {
-            wire::no_snapshot(&stream_id, at, schema_version, removed, erased)
-        })?;
+        };
         self.admission.metrics().snapshots().count_loaded(snapshot.data.len());
         Ok(v1::LoadSnapshotResponse { snapshot: Some(wire::snapshot(stream_id, snapshot)) })
     }

@@ -7,6 +7,7 @@ use std::time::Duration;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::ReadKind;
+use reckon_base::offload::Lane;
 use reckon_engine::engine::{Listing, StateReader, StreamPage};
 use reckon_engine::filter::StreamNameFilter;
 use reckon_grpc_transfer::archived_ranges;
@@ -117,7 +118,7 @@ impl StreamsService {
         &self,
         request: Request<v1::CheckExpressionRequest>,
     ) -> Result<v1::CheckExpressionResponse, Status> {
-        let _slot = self.admission.reads().enter()?;
+        let _slot = self.admission.enter_read()?;
         let offload = &self.admission.node().environment().offload;
         offload.run(move || wire::checked_expression(&request.get_ref().expression)).await
     }
@@ -166,7 +167,7 @@ impl Wanted {
         let mut next_after = after;
         loop {
             let wanted = Arc::clone(&self);
-            let page = admission::read_state(member, deadline, move |reader| {
+            let page = admission::read_in(Lane::Reads, member, deadline, move |reader| {
                 reader.list_streams(&Listing {
                     after: next_after.as_deref(),
                     prefix: wanted.names.literal_prefix(),

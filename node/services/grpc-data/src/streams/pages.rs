@@ -1,21 +1,24 @@
-//! Reads as streamed answers. They read page by page; between two pages a read keeps only a position.
+//! Reads as streamed answers. A page is read when the client can receive it; between two pages a read keeps only a position.
 
 use std::sync::Arc;
 
-use futures::stream;
+use futures::{StreamExt as _, stream};
 use reckon_api::v1;
+use reckon_base::budget::{Fitted, Holder, Room, Share};
+use reckon_base::limits;
 use reckon_base::metrics::ReadObserved;
-use reckon_base::{limits, task};
+use reckon_base::offload::Lane;
 use reckon_engine::engine::{Page, StateReader};
 use reckon_engine::filter::Filter;
+use reckon_member::node::Node;
 use reckon_raft::Member;
-use reckon_requests::answer::{Answer, Pages, Unread};
-use tokio::sync::OwnedSemaphorePermit;
+use reckon_requests::answer::Pages;
 use tokio::time::Instant;
 use tonic::Status;
 
 use super::event_form::{EventForm, ReadBatch};
 use crate::gaps::Gap;
+use crate::read_ahead::{self, ReadAhead, wait_for_room};
 
 /// A page in the form of the protocol.
 #[derive(Debug)]
@@ -26,6 +29,7 @@ pub(super) struct SentPage<E> {
     /// The removed events of this page, or of later ones.
     pub gap: Gap,
     pub revisions: Vec<v1::UpcastRevision>,
+    pub fitted: Fitted,
 }
 
 impl<E: EventForm> From<Page> for SentPage<E> {
@@ -35,33 +39,55 @@ impl<E: EventForm> From<Page> for SentPage<E> {
             next: page.next,
             gap: Gap::default(),
             revisions: Vec::new(),
+            fitted: Fitted::default(),
         }
     }
 }
 
-/// Returns the maximum number of events on the next page. `left` is the rest of the read's limit.
-pub(super) fn page_events_max(left: u64) -> usize {
-    limits::READ_PAGE_EVENTS_MAX.min(usize::try_from(left).unwrap_or(usize::MAX))
+/// Narrows a room to `left`, the rest of the read's limit.
+pub(super) fn within_limit(mut room: Room, left: u64) -> Room {
+    room.events_max = room.events_max.min(usize::try_from(left).unwrap_or(usize::MAX));
+    room
 }
 
 /// The source of the pages of a read.
 pub(super) struct PageSource<R> {
     pub member: Arc<Member>,
+    pub holder: Holder,
+    pub lane: Lane,
     pub limit: u64,
     /// The filter that `read` uses. Its failures are reported.
     pub filter: Option<Arc<Filter>>,
     pub read: R,
 }
 
-/// Reads a page from a version or position on, with at most a number of events.
+/// Reads a page from a version or position on.
 pub(super) trait ReadPage<E>:
-    Fn(&StateReader, u64, usize) -> Result<SentPage<E>, Status> + Send + Sync + 'static
+    Fn(&StateReader, u64, &Room) -> Result<SentPage<E>, Status> + Send + Sync + 'static
 {
 }
 
 impl<E, R> ReadPage<E> for R where
-    R: Fn(&StateReader, u64, usize) -> Result<SentPage<E>, Status> + Send + Sync + 'static
+    R: Fn(&StateReader, u64, &Room) -> Result<SentPage<E>, Status> + Send + Sync + 'static
 {
+}
+
+/// A read with several pages.
+struct LongRead<E> {
+    node: Node,
+    source: PageSource<Arc<dyn ReadPage<E>>>,
+    observed: ReadObserved,
+    next: NextPage<E>,
+    last_sent: Instant,
+    _slot: Share,
+}
+
+enum NextPage<E> {
+    Read(SentPage<E>),
+    Begun(ReadAhead<Result<SentPage<E>, Status>>),
+    /// A version or position, and the result of the page before it.
+    At(u64, Fitted),
+    End,
 }
 
 impl<R> PageSource<R> {
@@ -84,118 +110,97 @@ impl<R> PageSource<R> {
     /// the stream ends or is dropped.
     pub fn stream<E: EventForm, T: Send + 'static>(
         self,
-        slot: OwnedSemaphorePermit,
+        node: &Node,
+        slot: Share,
         observed: ReadObserved,
-        header: T,
-        first: SentPage<E>,
-        batch: impl Fn(ReadBatch<E>) -> T + Send + Sync + 'static,
+        (header, mut first): (T, SentPage<E>),
+        of_batch: fn(ReadBatch<E>) -> T,
     ) -> Pages<T>
     where
         R: ReadPage<E>,
     {
         if self.is_last(&first) {
-            // A complete answer needs no task, and leaves in one frame.
+            let fitted = std::mem::take(&mut first.fitted);
             let whole = self.finish(observed, first);
             let is_empty = whole.events.is_empty() && whole.notes == v1::EventBatch::default();
-            let events = (!is_empty).then(|| batch(whole));
+            let events = (!is_empty).then(|| (of_batch(whole), fitted));
+            let events = events.into_iter().map(|(message, _fitted)| message);
             return Box::pin(stream::iter([header].into_iter().chain(events).map(Ok)));
         }
-        let (answer, pages) = Answer::new(limits::READ_PAGES_AHEAD_MAX);
-        task::spawn(async move {
-            let _slot = slot;
-            match self.answer(&answer, &observed, header, first, batch).await {
-                Ok(()) => observed.finish(&Ok(())),
-                Err(Stop::Unread(unread)) => answer.fail_unread(unread),
-                Err(Stop::Failed(status)) => {
-                    observed.finish(&Err::<(), _>(status.clone()));
-                    answer.fail(status);
+        let Self { member, holder, lane, limit, filter, read } = self;
+        let source = PageSource { member, holder, lane, limit, filter, read: Arc::new(read) as _ };
+        let next = NextPage::Read(first);
+        let last_sent = Instant::now();
+        let read = LongRead { node: node.clone(), source, observed, next, last_sent, _slot: slot };
+        let batches = stream::try_unfold(read, move |mut read| async move {
+            match read.next_batch().await {
+                Ok(Some(batch)) => Ok(Some((of_batch(batch), read))),
+                ended => {
+                    read.observed.finish(&ended);
+                    ended.map(|_none| None)
                 }
             }
         });
-        pages
+        stream::iter([Ok(header)]).chain(batches).boxed()
     }
+}
 
-    async fn answer<E: EventForm, T: Send + 'static>(
-        self,
-        answer: &Answer<T>,
-        observed: &ReadObserved,
-        header: T,
-        first: SentPage<E>,
-        batch: impl Fn(ReadBatch<E>) -> T,
-    ) -> Result<(), Stop>
-    where
-        R: ReadPage<E>,
-    {
-        answer.send(header).await?;
-        let read = Arc::new(self.read);
-        let take_failures = || self.filter.as_ref()?.take_failures();
-        let mut left = self.limit;
-        let mut page = first;
-        let mut last_sent = Instant::now();
-        loop {
-            left = left.saturating_sub(page.events.len() as u64);
+impl<E: EventForm> LongRead<E> {
+    async fn next_batch(&mut self) -> Result<Option<ReadBatch<E>>, Status> {
+        while let Some(page) = self.next_page().await? {
+            let SentPage { events, next, gap, revisions, fitted } = page;
+            self.source.limit = self.source.limit.saturating_sub(events.len() as u64);
+            self.next = match next.filter(|_| self.source.limit > 0) {
+                Some(at) if read_ahead::is_worth_it(&self.source.member, &fitted) => {
+                    NextPage::Begun(self.begin(at, self.source.holder.room()))
+                }
+                Some(at) => NextPage::At(at, fitted.released()),
+                None => NextPage::End,
+            };
             let is_silent =
-                page.events.is_empty() && last_sent.elapsed() >= limits::SCAN_REPORT_INTERVAL;
-            let continue_at = page.next.filter(|_| is_silent);
-            let has_notes =
-                !page.gap.is_empty() || !page.revisions.is_empty() || continue_at.is_some();
-            if page.events.is_empty() && !has_notes {
+                events.is_empty() && self.last_sent.elapsed() >= limits::SCAN_REPORT_INTERVAL;
+            let continue_at = next.filter(|_| is_silent);
+            if events.is_empty() && gap.is_empty() && revisions.is_empty() && continue_at.is_none()
+            {
                 // All events of the page were filtered out. Other tasks must be able to run in between.
                 tokio::task::yield_now().await;
-                if answer.is_closed() {
-                    return Err(Stop::Unread(Unread));
-                }
-            } else {
-                observed.events(page.events.len());
-                let notes = v1::EventBatch {
-                    continue_at,
-                    upcast_revisions: page.revisions,
-                    ..page.gap.to_batch(take_failures())
-                };
-                answer.send(batch(ReadBatch { events: page.events, notes })).await?;
-                last_sent = Instant::now();
+                continue;
             }
-            let Some(at) = page.next.filter(|_| left > 0) else { break };
-            slow_down(&self.member, answer).await?;
-            let (reader, read) = (self.member.reader(), Arc::clone(&read));
-            let next = move || read(&reader, at, page_events_max(left));
-            page = self.member.offload().run(next).await?;
+            self.observed.events(events.len());
+            self.last_sent = Instant::now();
+            let notes = gap.to_batch(self.take_failures());
+            let notes = v1::EventBatch { continue_at, upcast_revisions: revisions, ..notes };
+            return Ok(Some(ReadBatch { events, notes }));
         }
-        if let filter_failures @ Some(_) = take_failures() {
-            let notes = v1::EventBatch { filter_failures, ..Default::default() };
-            answer.send(batch(ReadBatch { events: Vec::new(), notes })).await?;
-        }
-        Ok(())
+        Ok(self.take_failures().map(|failures| ReadBatch {
+            events: Vec::new(),
+            notes: v1::EventBatch { filter_failures: Some(failures), ..Default::default() },
+        }))
     }
-}
 
-/// Reduces the memory of long reads while memory is short: no page is prepared before the client has received the last
-/// one, and at the critical level there is a pause between them.
-async fn slow_down<T: Send + 'static>(member: &Member, answer: &Answer<T>) -> Result<(), Unread> {
-    let memory = member.intake().memory();
-    memory.count_taken(limits::READ_PAGE_BYTES_MAX as u64);
-    if !memory.pressure().reads_ahead() {
-        answer.wait_until_read().await?;
+    async fn next_page(&mut self) -> Result<Option<SentPage<E>>, Status> {
+        let reading = match std::mem::replace(&mut self.next, NextPage::End) {
+            NextPage::Read(page) => return Ok(Some(page)),
+            NextPage::End => return Ok(None),
+            NextPage::Begun(reading) => reading,
+            NextPage::At(at, last) => {
+                self.source.member.intake().memory().pause_read().await;
+                let room = wait_for_room(&self.node, &self.source.holder, last).await?;
+                self.begin(at, room)
+            }
+        };
+        reading.finish().await.map(Some)
     }
-    memory.pause_read().await;
-    Ok(())
-}
 
-/// Why an answer ends before it is complete.
-#[derive(Debug)]
-enum Stop {
-    Unread(Unread),
-    Failed(Status),
-}
-
-impl From<Unread> for Stop {
-    fn from(unread: Unread) -> Self {
-        Self::Unread(unread)
+    fn begin(&self, at: u64, room: Room) -> ReadAhead<Result<SentPage<E>, Status>> {
+        let PageSource { member, lane, limit, read, .. } = &self.source;
+        member.intake().memory().count_taken(room.bytes_max as u64);
+        let room = within_limit(room, *limit);
+        let read = Arc::clone(read);
+        ReadAhead::start(member, *lane, move |reader| read(reader, at, &room))
     }
-}
 
-impl From<Status> for Stop {
-    fn from(status: Status) -> Self {
-        Self::Failed(status)
+    fn take_failures(&self) -> Option<v1::FilterFailures> {
+        self.source.filter.as_ref()?.take_failures()
     }
 }

@@ -3,21 +3,21 @@
 use std::sync::Arc;
 
 use reckon_api::v1;
-use reckon_base::limits;
+use reckon_base::budget::{Holder, Room, Share};
 use reckon_base::metrics::{ReadKind, ReadObserved};
+use reckon_base::offload::Lane;
 use reckon_data::schemas::upcast::Upcaster;
-use reckon_engine::engine::{Direction, Page, ReadError, StateReader};
+use reckon_engine::engine::{AllRead, Direction, Page, ReadError, RecordedEvent, StateReader};
 use reckon_requests::answer::Pages;
 use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::wire::Positions;
 use reckon_requests::{admission, wire};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tonic::{Request, Status};
 
 use super::StreamsService;
 use super::event_form::{EventForm, ReadBatch};
-use super::pages::{PageSource, ReadPage, SentPage, page_events_max};
+use super::pages::{PageSource, ReadPage, SentPage, within_limit};
 use super::scan::Scan;
 use super::stream_part::StreamPart;
 use crate::gaps::{Coverage, Gap, Gaps, resumed_since};
@@ -44,10 +44,17 @@ impl StreamsService {
     ) -> Result<Pages<T>, Status> {
         let deadline = self.admission.deadline(&request);
         let is_resumed = resumed_since(request.metadata()).is_some();
-        let paging = Paging { is_resumed, bytes_max: limits::READ_PAGE_BYTES_MAX };
+        let holder = self.admission.holder(&request);
+        let paging = Paging { is_resumed, holder, uncounted_bytes_max: None };
         let OpenedRead { slot, observed, header, first, pages } =
             self.open_read(request.into_inner(), deadline, paging).await?;
-        Ok(pages.stream(slot, observed, of_header(header), first, of_batch))
+        Ok(pages.stream(
+            self.admission.node(),
+            slot,
+            observed,
+            (of_header(header), first),
+            of_batch,
+        ))
     }
 
     /// Like `Read`, if the answer fits into one page of `bytes_max`. `None`: it is longer.
@@ -57,7 +64,8 @@ impl StreamsService {
         deadline: Instant,
         bytes_max: usize,
     ) -> Result<Option<v1::ShortRead>, Status> {
-        let paging = Paging { is_resumed: false, bytes_max };
+        let holder = self.admission.budget().holder(None);
+        let paging = Paging { is_resumed: false, holder, uncounted_bytes_max: Some(bytes_max) };
         let OpenedRead { observed, header, first, pages, .. } =
             self.open_read::<v1::Event>(request, deadline, paging).await?;
         // The last event of a page may have any size.
@@ -95,6 +103,10 @@ impl StreamsService {
         let revisions_of = request.revisions_of;
         let limit = wire::limit(request.limit);
         let convert_first = Arc::clone(&convert);
+        let Paging { is_resumed, holder, uncounted_bytes_max } = paging;
+        let room =
+            uncounted_bytes_max.map_or_else(|| holder.room(), |it| holder.uncounted_room(it));
+        let room = within_limit(room, limit);
         let open = move |reader: &StateReader| -> Result<_, ReadError> {
             loop {
                 // Must be read first, so that the following reads include all events below this position.
@@ -106,12 +118,11 @@ impl StreamsService {
                     }
                     Err(status) => return Ok(Err(status)),
                 };
-                part.with_deleted = paging.is_resumed;
-                part.page_bytes_max = paging.bytes_max;
-                let mut first =
-                    first_page(part.begin(reader, start)?, limit, |from, events_max| {
-                        part.page(reader, from, events_max).and_then(&*convert_first)
-                    });
+                part.with_deleted = is_resumed;
+                let mut first = first_page(part.begin(reader, start)?, limit, |from| {
+                    let page = part.page_up_to(reader, from, room.events_max, room.bytes_max)?;
+                    convert_first(page, &room)
+                });
                 if let (Ok(first), Some(upcaster)) = (&mut first, &upcaster) {
                     let of_events = first.revisions.iter().map(|it| &it.event_type);
                     let types = of_events.chain(&revisions_of).map(String::as_str).collect();
@@ -126,15 +137,17 @@ impl StreamsService {
         };
         let opened = match admitted {
             None => admission::read_page(&member, deadline, open).await,
-            Some(_) => Box::pin(admission::read_state(&member, deadline, open)).await,
+            Some(_) => Box::pin(admission::read_in(Lane::Scans, &member, deadline, open)).await,
         };
         let (observed, (header, part, first)) = continue_read(observed, opened.flatten())?;
         let pages = PageSource {
             member,
+            holder,
+            lane: if admitted.is_some() { Lane::Scans } else { Lane::Reads },
             limit,
             filter: None,
-            read: move |reader: &_, from, events_max| {
-                part.page(reader, from, events_max).and_then(&*convert)
+            read: move |reader: &_, from, room: &Room| {
+                convert(part.page_up_to(reader, from, room.events_max, room.bytes_max)?, room)
             },
         };
         Ok(OpenedRead { slot, observed, header, first, pages })
@@ -170,6 +183,7 @@ impl StreamsService {
             }
             (since, _) => since,
         };
+        let holder = self.admission.holder(&request);
         let request = request.into_inner();
         let direction = wire::direction(request.direction)?;
         let start = wire::start(request.from, direction)?;
@@ -185,7 +199,9 @@ impl StreamsService {
         let convert = page_converter::<E>(upcaster, ReadScope::All);
 
         let limit = wire::limit(request.limit);
-        let opened = admission::read_state(&member, deadline, move |reader| {
+        let first_holder = holder.clone();
+        let opened = admission::read_in(Lane::Scans, &member, deadline, move |reader| {
+            let room = within_limit(first_holder.room(), limit);
             let next_position = reader.next_position();
             let mut scan = Scan::new(reader, next_position, Positions::default(), times)?;
             scan.direction = direction;
@@ -194,9 +210,8 @@ impl StreamsService {
             let from = scan.begin(reader, start)?;
             let gaps = scan.gaps(start, resumed_since.unwrap_or(next_position));
             let read = WatchedRead { scan, gaps, is_limited: limit < next_position, convert };
-            let first =
-                first_page(from, limit, |from, events_max| read.page(reader, from, events_max))
-                    .and_then(|page| read.check(reader, page, None, page_events_max(limit)));
+            let first = first_page(from, limit, |from| read.page(reader, from, &room))
+                .and_then(|page| read.check(reader, page, None, room.events_max));
             Ok(first.map(|mut first| {
                 let header = v1::ReadAllHeader { removed: first.gap.removed, next_position };
                 // Clients use only the header of their first call.
@@ -207,26 +222,35 @@ impl StreamsService {
         let (observed, (header, read, first)) = continue_read(observed, opened.await.flatten())?;
         let pages = PageSource {
             member,
+            holder,
+            lane: Lane::Scans,
             limit,
             filter: read.scan.filter.clone(),
-            read: move |reader: &_, from, events_max| {
-                read.check(reader, read.page(reader, from, events_max)?, Some(from), events_max)
+            read: move |reader: &_, from, room: &Room| {
+                read.check(reader, read.page(reader, from, room)?, Some(from), room.events_max)
             },
         };
-        Ok(pages.stream(slot, observed, of_header(header), first, of_batch))
+        Ok(pages.stream(
+            self.admission.node(),
+            slot,
+            observed,
+            (of_header(header), first),
+            of_batch,
+        ))
     }
 }
 
-#[derive(Clone, Copy)]
 struct Paging {
     /// The read continues a broken call.
     is_resumed: bool,
-    bytes_max: usize,
+    holder: Holder,
+    /// The size of a first page that the caller counts itself.
+    uncounted_bytes_max: Option<usize>,
 }
 
 /// The read of a stream after its first page.
 struct OpenedRead<E, R> {
-    slot: OwnedSemaphorePermit,
+    slot: Share,
     observed: ReadObserved,
     header: v1::ReadHeader,
     first: SentPage<E>,
@@ -242,14 +266,10 @@ struct WatchedRead<C> {
     convert: C,
 }
 
-impl<E: EventForm, C: Fn(Page) -> Result<SentPage<E>, Status>> WatchedRead<C> {
-    fn page(
-        &self,
-        reader: &StateReader,
-        from: u64,
-        events_max: usize,
-    ) -> Result<SentPage<E>, Status> {
-        self.scan.page(&self.gaps.watch(reader), from, events_max).and_then(&self.convert)
+impl<E: EventForm, C: Fn(Page, &Room) -> Result<SentPage<E>, Status>> WatchedRead<C> {
+    fn page(&self, reader: &StateReader, from: u64, room: &Room) -> Result<SentPage<E>, Status> {
+        let read = AllRead { bytes_max: room.bytes_max, ..self.scan.read(from, room.events_max) };
+        (self.convert)(self.gaps.watch(reader).read_all(&read).map_err(wire::read_failed)?, room)
     }
 
     /// Adds the gap to a page that was just read from a position. `None`: it is the first page.
@@ -284,32 +304,35 @@ enum ReadScope {
     All,
 }
 
-/// Returns a function that upcasts a page, if the read requests that. If it shortens the page, the next one begins at
-/// the first remaining event.
+impl ReadScope {
+    const fn number(self, event: &RecordedEvent) -> u64 {
+        match self {
+            Self::Stream => event.version,
+            Self::All => event.position,
+        }
+    }
+}
+
+/// Returns a function that fits a page into its room, and upcasts it if the read requests that. If it shortens the page,
+/// the next one begins at the first remaining event.
 fn page_converter<E: EventForm>(
     upcaster: Option<Upcaster>,
     scope: ReadScope,
-) -> impl Fn(Page) -> Result<SentPage<E>, Status> + Send + Sync + 'static {
-    move |page| match &upcaster {
-        Some(upcaster) => {
-            let upcast = upcaster.upcast_page(&page, |event| match scope {
-                ReadScope::Stream => event.version,
-                ReadScope::All => event.position,
-            });
-            let (events, next) = upcast.map_err(|failure| wire::upcast_failed(&failure))?;
-            let types = events.iter().map(|it| it.event.event().event_type);
-            let revisions = match scope {
-                ReadScope::Stream => upcaster.revisions(types.collect()),
-                ReadScope::All => Vec::new(),
-            };
-            Ok(SentPage {
-                events: events.into_iter().map(upcast_message).map(E::from).collect(),
-                next,
-                gap: Gap::default(),
-                revisions,
-            })
-        }
-        None => Ok(page.into()),
+) -> impl Fn(Page, &Room) -> Result<SentPage<E>, Status> + Send + Sync + 'static {
+    move |mut page, room| {
+        let (count, fitted) = room.fit(page.events.iter().map(RecordedEvent::bytes));
+        page.next = page.events.get(count).map(|event| scope.number(event)).or(page.next);
+        page.events.truncate(count);
+        let Some(upcaster) = &upcaster else { return Ok(SentPage { fitted, ..page.into() }) };
+        let upcast = upcaster.upcast_page(&page, |event| scope.number(event));
+        let (events, next) = upcast.map_err(|failure| wire::upcast_failed(&failure))?;
+        let types = events.iter().map(|it| it.event.event().event_type);
+        let revisions = match scope {
+            ReadScope::Stream => upcaster.revisions(types.collect()),
+            ReadScope::All => Vec::new(),
+        };
+        let events = events.into_iter().map(upcast_message).map(E::from).collect();
+        Ok(SentPage { events, next, gap: Gap::default(), revisions, fitted })
     }
 }
 
@@ -317,12 +340,9 @@ fn page_converter<E: EventForm>(
 fn first_page<E: EventForm>(
     from: Option<u64>,
     limit: u64,
-    read: impl FnOnce(u64, usize) -> Result<SentPage<E>, Status>,
+    read: impl FnOnce(u64) -> Result<SentPage<E>, Status>,
 ) -> Result<SentPage<E>, Status> {
-    match from.filter(|_| limit > 0) {
-        Some(from) => read(from, page_events_max(limit)),
-        None => Ok(Page::default().into()),
-    }
+    from.filter(|_| limit > 0).map_or_else(|| Ok(Page::default().into()), read)
 }
 
 /// Returns the value of a successful step. After an error it ends the read in the metrics.

@@ -6,14 +6,15 @@ use std::sync::Arc;
 use futures::future::try_join;
 use reckon_api::proxy::{FIRST_PART, PARTS_HEADER};
 use reckon_api::{Reason, v1};
+use reckon_base::budget::Share;
 use reckon_base::limits;
+use reckon_base::offload::Lane;
 use reckon_engine::engine::{AllRead, Counted, ReadError, Select as _, StateReader, Tallied};
 use reckon_engine::filter::Filter;
 use reckon_raft::Member;
 use reckon_requests::admission::{self, Admission};
 use reckon_requests::deadline::StepDeadline;
 use reckon_requests::wire::{Positions, Start, Times};
-use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tonic::Status;
 use tonic::metadata::MetadataMap;
@@ -59,7 +60,7 @@ impl Part {
 /// A scan in progress.
 pub(super) struct Search<'a> {
     admission: &'a Admission,
-    _slot: OwnedSemaphorePermit,
+    _slot: Share,
     member: Arc<Member>,
     deadline: StepDeadline,
     /// When a part ends. `None`: the caller needs the whole answer.
@@ -261,7 +262,7 @@ impl<'a> Search<'a> {
         read: impl FnOnce(&Scan, &StateReader) -> Result<T, ReadError> + Send + 'static,
     ) -> Result<T, Status> {
         let (scan, gaps) = (Arc::clone(scan), Arc::clone(&self.opened.gaps));
-        admission::read_state(&self.member, self.deadline.next(), move |it| {
+        admission::read_in(Lane::Scans, &self.member, self.deadline.next(), move |it| {
             read(&scan, &gaps.watch(it))
         })
         .await

@@ -25,7 +25,6 @@ pub(crate) struct StreamPart {
     has_removed: bool,
     /// Whether a deletion counts as a removal: a bound is a removed version, or the call continues a broken one.
     pub with_deleted: bool,
-    pub page_bytes_max: usize,
 }
 
 impl StreamPart {
@@ -52,7 +51,6 @@ impl StreamPart {
             times,
             has_removed,
             with_deleted: false,
-            page_bytes_max: limits::READ_PAGE_BYTES_MAX,
         })
     }
 
@@ -141,6 +139,16 @@ impl StreamPart {
     /// Reads a page from a version on. Returns an error if the stream was deleted meanwhile, so that an incomplete read
     /// is not treated as complete.
     pub fn page(&self, reader: &StateReader, from: u64, events_max: usize) -> Result<Page, Status> {
+        self.page_up_to(reader, from, events_max, limits::READ_PAGE_BYTES_MAX)
+    }
+
+    pub fn page_up_to(
+        &self,
+        reader: &StateReader,
+        from: u64,
+        events_max: usize,
+        bytes_max: usize,
+    ) -> Result<Page, Status> {
         let Some((first, last)) = self.bounds else { return Ok(Page::default()) };
         let direction = self.direction;
         let read = StreamRead {
@@ -150,7 +158,7 @@ impl StreamPart {
             last,
             direction,
             events_max,
-            bytes_max: self.page_bytes_max,
+            bytes_max,
         };
         let page = reader.read_stream(&read).map_err(wire::read_failed)?;
         let end = if direction == Direction::Forward { last } else { first };

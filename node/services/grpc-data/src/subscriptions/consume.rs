@@ -6,22 +6,21 @@ use std::sync::{Arc, LazyLock};
 
 use futures::{FutureExt as _, Stream, StreamExt as _, stream};
 use reckon_api::{Reason, v1};
+use reckon_base::budget::{Holder, Share};
 use reckon_base::task;
+use reckon_delivery::buffered::BufferedEvent;
 use reckon_delivery::dispatch::{ConsumerId, Delivery, Demand};
-use reckon_delivery::emitter::{Attached, EmitterHandle, NewConsumer, Order, Sent};
-use reckon_engine::engine::{FeatureLevel, RecordedEvent};
+use reckon_delivery::emitter::{Attached, EmitterHandle, NewConsumer, Order};
+use reckon_engine::engine::FeatureLevel;
 use reckon_raft::Member;
 use reckon_requests::answer::Pages;
 use reckon_requests::decide::Arrival;
 use reckon_requests::forward::{Leader, Route, deadline_exceeded};
 use reckon_requests::guard::Permit;
-use reckon_requests::refusals::IntoStatus as _;
 use reckon_requests::silence::with_repetitions;
-use reckon_requests::upcast::Upcasting;
 use reckon_requests::{forward, level, wire};
-use tokio::sync::{OwnedSemaphorePermit, oneshot};
+use tokio::sync::oneshot;
 use tokio::time::Instant;
-use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Code, Request, Response, Status, Streaming};
 use v1::consume_request::Message as FromConsumer;
 use v1::consume_response::Message as ToConsumer;
@@ -40,19 +39,20 @@ impl SubscriptionsService {
         request: Request<Streaming<v1::ConsumeRequest>>,
     ) -> Result<Pages<v1::ConsumeResponse>, Status> {
         let arrival = self.admission.arrival(&request);
-        let slot = self.consumers.enter()?;
+        let slot = self.admission.enter_stream()?;
+        let holder = self.admission.holder(&request);
         let permit = request.extensions().get::<Permit>().cloned();
         let mut requests = request.into_inner();
         let open = receive_open(&mut requests, arrival.deadline).await?;
         let requests = Messages::new(requests);
         let Some(mut permit) = permit else {
-            return self.connect_consumer(slot, open, requests, arrival).await;
+            return self.connect_consumer(slot, holder, open, requests, arrival).await;
         };
         permit.refresh().await?;
         permit.check(&open)?;
         let lease = ConsumerLease::new(permit.clone().lapse(open.clone()));
         let requests = lease.limit_requests(requests);
-        let answers = self.connect_consumer(slot, open, requests, arrival).await?;
+        let answers = self.connect_consumer(slot, holder, open, requests, arrival).await?;
         let answers = stream::unfold((answers, permit), |(mut answers, permit)| async move {
             let mut answer = answers.next().await?;
             if let Ok(answer) = &mut answer {
@@ -69,16 +69,19 @@ impl SubscriptionsService {
         &self,
         open: v1::OpenConsumer,
         requests: Pages<v1::ConsumeRequest>,
+        holder: Holder,
         arrival: Arrival,
     ) -> Result<Pages<v1::ConsumeResponse>, Status> {
         wire::check_consumer(&open)?;
-        self.connect_consumer(self.consumers.enter()?, open, Messages::new(requests), arrival).await
+        let slot = self.admission.enter_stream()?;
+        self.connect_consumer(slot, holder, open, Messages::new(requests), arrival).await
     }
 
     /// Connects a consumer to the emitter on this node, or to the leader.
     async fn connect_consumer(
         &self,
-        slot: OwnedSemaphorePermit,
+        slot: Share,
+        holder: Holder,
         open: v1::OpenConsumer,
         requests: Messages,
         arrival: Arrival,
@@ -125,7 +128,11 @@ impl SubscriptionsService {
             let refused = match self.attach(&member, open, arrival.deadline).await {
                 Ok((emitter, attached, opened)) => {
                     let requests = Requests { messages: requests, is_forwarded: arrival.forwarded };
-                    let answers = serve(slot, requests, emitter, attached, opened, upcasts);
+                    let (fail, failed) = oneshot::channel();
+                    task::spawn(send_to_emitter(requests, emitter.clone(), attached.id, fail));
+                    let member = Arc::clone(&member);
+                    let sent = DeliveryConverter::new(member, holder, upcasts, emitter, attached);
+                    let answers = serve(slot, opened, sent, failed);
                     return Ok(stalls.guard(answers));
                 }
                 Err(status) => status,
@@ -220,55 +227,24 @@ fn is_lost(broken: &Status) -> bool {
 
 /// Serves a consumer that is connected to the emitter.
 fn serve(
-    slot: OwnedSemaphorePermit,
-    requests: Requests,
-    emitter: EmitterHandle,
-    attached: Attached,
+    slot: Share,
     opened: v1::ConsumerOpened,
-    upcasts: Option<Upcasting>,
+    sent: DeliveryConverter,
+    failed: oneshot::Receiver<Status>,
 ) -> Pages<v1::ConsumeResponse> {
-    let Attached { id, messages, .. } = attached;
-    let (fail, failed) = oneshot::channel();
-    task::spawn(send_to_emitter(requests, emitter.clone(), id, fail));
     let opened = stream::once(async { Ok(wrap(ToConsumer::Opened(opened))) });
-    let sent = match upcasts {
-        Some(upcasts) => DeliveryConverter::new(upcasts, emitter, id, messages).answers().boxed(),
-        None => UnboundedReceiverStream::new(messages).map(response).boxed(),
-    };
     // An invalid request ends the call with its reason, even if no other message is sent.
     let failed = stream::once(failed).filter_map(|failed| async { failed.ok().map(Err) });
-    let answers = opened.chain(until_failed(sent, failed));
+    let answers = opened.chain(until_failed(sent.answers(), failed));
     with_repetitions(hold_slot(slot, answers))
 }
 
 /// Hashes the keys of erased events, so that a consumer cannot test guesses of them.
 static ERASED_KEYS: LazyLock<RandomState> = LazyLock::new(RandomState::new);
 
-pub(super) type Answer = Result<v1::ConsumeResponse, Status>;
-
-pub(super) fn response(sent: Sent) -> Answer {
-    Ok(wrap(match sent {
-        Sent::Deliveries(all) => {
-            let deliveries = all.iter().map(|it| delivery(it, wire::event(&it.event))).collect();
-            ToConsumer::Deliveries(v1::Deliveries { deliveries })
-        }
-        Sent::CaughtUp(next_position) => {
-            ToConsumer::CaughtUp(v1::CaughtUp { next_position, filter_failures: None })
-        }
-        Sent::Role { standby } => ToConsumer::Role(v1::ConsumerRole { standby }),
-        Sent::Definition(definition) => {
-            // Earlier clients ignore empty deliveries.
-            let message = Some(ToConsumer::Deliveries(v1::Deliveries::default()));
-            return Ok(v1::ConsumeResponse { message, definition: Some(*definition) });
-        }
-        Sent::Withheld => ToConsumer::Deliveries(v1::Deliveries::default()),
-        Sent::End(why) => return Err(why.into_status()),
-    }))
-}
-
 /// Returns the answers, and keeps the slot until they end.
 fn hold_slot(
-    slot: OwnedSemaphorePermit,
+    slot: Share,
     answers: impl Stream<Item = Result<v1::ConsumeResponse, Status>> + Send + 'static,
 ) -> Pages<v1::ConsumeResponse> {
     answers
@@ -341,7 +317,7 @@ async fn send_to_emitter(
     let _ = emitter.tell(last).await;
 }
 
-pub(super) fn delivery(delivery: &Delivery<RecordedEvent>, event: v1::Event) -> v1::Delivery {
+pub(super) fn delivery(delivery: &Delivery<BufferedEvent>, event: v1::Event) -> v1::Delivery {
     let key = if *delivery.key == *delivery.event.stream_id() {
         String::new()
     } else if delivery.event.has_lost_data() {
@@ -384,7 +360,7 @@ fn forward_requests(
 
 /// Returns the leader's answers for the consumer.
 fn forward_answers(
-    slot: OwnedSemaphorePermit,
+    slot: Share,
     answer: Response<Streaming<v1::ConsumeResponse>>,
 ) -> Pages<v1::ConsumeResponse> {
     let answers = answer.into_inner().map(|answer| answer.map_err(|status| leader_status(&status)));

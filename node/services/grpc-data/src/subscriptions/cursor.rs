@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use reckon_api::v1;
-use reckon_base::limits;
+use reckon_base::budget::{Fitted, Room};
 use reckon_delivery::source::{Source, SourcePage, Start};
 use reckon_engine::engine::{ReadError, RecordedEvent, StateReader, StreamState};
 use reckon_engine::filter::selector::Selector;
@@ -29,6 +29,7 @@ pub(super) struct WirePage {
     pub caught_up: bool,
     pub gap: Gap,
     pub next_position: u64,
+    pub fitted: Fitted,
 }
 
 impl Cursor {
@@ -83,16 +84,16 @@ impl Cursor {
     pub fn read(
         &mut self,
         reader: &StateReader,
-        events_max: usize,
+        room: &Room,
         upcast: bool,
     ) -> Result<WirePage, ReadError> {
         let (selector, position) =
             (Arc::clone(self.source.selector()), self.source.next_position());
-        let (page, gap) = if let Some(stream_id) = selector.stream() {
-            self.read_stream(reader, stream_id, events_max)?
+        let ((page, fitted), gap) = if let Some(stream_id) = selector.stream() {
+            self.read_stream(reader, stream_id, room)?
         } else {
             let watched = self.gaps.watch(&self.locator(reader));
-            let page = self.source.page(&watched, events_max, limits::READ_PAGE_BYTES_MAX)?;
+            let page = self.source.page_within(&watched, room)?;
             (page, self.gaps.check(reader, position..=u64::MAX, Coverage::Read)?)
         };
         self.has_caught_up |= page.caught_up;
@@ -107,6 +108,7 @@ impl Cursor {
             gap,
             caught_up: page.caught_up,
             next_position: self.source.next_position(),
+            fitted,
         })
     }
 
@@ -115,21 +117,21 @@ impl Cursor {
         &mut self,
         reader: &StateReader,
         stream_id: &str,
-        events_max: usize,
-    ) -> Result<(SourcePage, Gap), ReadError> {
+        room: &Room,
+    ) -> Result<((SourcePage, Fitted), Gap), ReadError> {
         let position = self.source.next_position();
         let expected = self.checked_version.max(self.source.next_version().unwrap_or(0));
         if self.has_caught_up {
             let (with_removed, mut source) = (self.locator(reader), self.source.clone());
             // Fails or has a gap if a reclaim has reached the position.
-            if let Ok(page) = source.page(&with_removed, events_max, limits::READ_PAGE_BYTES_MAX)
+            if let Ok(page) = source.page_within(&with_removed, room)
                 && first_version(&with_removed, stream_id)? <= expected
             {
                 self.source = source;
                 return Ok((page, Gap::default()));
             }
         }
-        let page = self.source.page(reader, events_max, limits::READ_PAGE_BYTES_MAX)?;
+        let page = self.source.page_within(reader, room)?;
         self.checked_version = first_version(reader, stream_id)?;
         let gap = (self.checked_version > expected)
             .then(|| self.gaps.check_versions(reader, stream_id, position));

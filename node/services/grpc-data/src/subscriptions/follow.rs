@@ -2,15 +2,16 @@
 //!
 //! A follower stream reads events only when it is polled, that is when the client can receive more. There is no
 //! channel. For a slow client, the node keeps only the page that the client has not received yet and, while the stream
-//! catches up, the next page. Only HTTP/2's flow control limits how slowly a client may read. While memory is critical,
-//! a stream that catches up pauses.
+//! catches up, the next page. Both have a share of the budget. While memory is critical, a stream that catches up pauses.
 
 use std::sync::Arc;
 
 use futures::stream;
 use reckon_api::v1;
+use reckon_base::budget::{Fitted, Holder, Room, Share};
 use reckon_base::limits;
 use reckon_base::metrics::FollowerObserved;
+use reckon_base::offload::Lane;
 use reckon_delivery::interests::Registered;
 use reckon_delivery::source::Start;
 use reckon_engine::engine::{Direction, RecordedEvent, Select as _, StreamStatus};
@@ -21,8 +22,6 @@ use reckon_requests::answer::Pages;
 use reckon_requests::silence::{silence_ticks, with_repetitions};
 use reckon_requests::upcast::{Upcasting, upcast_message};
 use reckon_requests::{admission, consistency, wire};
-use tokio::sync::OwnedSemaphorePermit;
-use tokio::task::JoinHandle;
 use tokio::time::Interval;
 use tonic::{Request, Status};
 use v1::follow_response::Message;
@@ -30,6 +29,7 @@ use v1::follow_response::Message;
 use super::SubscriptionsService;
 use super::cursor::{Cursor, WirePage};
 use crate::gaps::{Gap, resumed_since};
+use crate::read_ahead::{self, ReadAhead, wait_for_room};
 use crate::stall_guard::StallGuard;
 
 impl SubscriptionsService {
@@ -53,13 +53,14 @@ impl SubscriptionsService {
     ) -> Result<Pages<v1::FollowResponse>, Status> {
         let deadline = self.admission.deadline(&request);
         let resumed_since = resumed_since(request.metadata());
+        let holder = self.admission.holder(&request);
         let request = request.into_inner();
-        let slot = self.admission.count_refusal(self.followers.enter())?;
+        let slot = self.admission.count_refusal(self.admission.enter_stream())?;
         let from = wire::start(request.from, Direction::Forward)?;
         let v1::FollowRequest { selector, filter, include_system, .. } = request;
         let offload = &self.admission.node().environment().offload;
         let compiled = offload
-            .run(move || {
+            .run_in(Lane::Reads, move || {
                 Selector::check_constants(selector.as_ref())?;
                 Selector::compile("", selector.as_ref(), None, filter.as_ref())
             })
@@ -79,7 +80,7 @@ impl SubscriptionsService {
         let registered = self.interests.register(selector.interest());
         let start = begin(from, &selector);
         let selecting = Arc::clone(&selector);
-        let opened = admission::read_state(&member, deadline, move |reader| {
+        let opened = admission::read_in(Lane::Reads, &member, deadline, move |reader| {
             Cursor::open(reader, selecting, start, resumed_since)
         });
         let (source, header, gap) = opened.await?;
@@ -96,6 +97,8 @@ impl SubscriptionsService {
             reported_position: 0,
             progress_ticks: silence_ticks(),
             next: Step::Header(header),
+            holder,
+            fitted: Fitted::default(),
             _slot: slot,
             _observed: self.admission.metrics().subscriptions().count_follower(),
         };
@@ -136,7 +139,10 @@ struct Follower {
     reported_position: u64,
     progress_ticks: Interval,
     next: Step,
-    _slot: OwnedSemaphorePermit,
+    holder: Holder,
+    /// Those of the last page.
+    fitted: Fitted,
+    _slot: Share,
     _observed: FollowerObserved,
 }
 
@@ -144,7 +150,7 @@ struct Follower {
 enum SourceState {
     Idle(Cursor),
     /// The next page is being read while the previous one is sent.
-    ReadsAhead(JoinHandle<(Cursor, Result<WirePage, Status>)>),
+    ReadsAhead(ReadAhead<(Cursor, Result<WirePage, Status>)>),
 }
 
 /// The next step of a follower stream when it is polled.
@@ -169,6 +175,9 @@ impl Follower {
                 Err(status)
             }
         };
+        if self.to_upcast.is_empty() {
+            self.fitted = self.fitted.released();
+        }
         Some((message, self))
     }
 
@@ -202,9 +211,10 @@ impl Follower {
                 Step::Read if !self.gap.is_empty() => return Ok(Some(self.batch(Vec::new()))),
                 Step::Read => {
                     admission::check_serving(&self.node)?;
-                    let WirePage { events, to_upcast, caught_up, gap, next_position } =
+                    let WirePage { events, to_upcast, caught_up, gap, next_position, fitted } =
                         self.page().await?;
                     (self.to_upcast, self.gap) = (to_upcast, gap);
+                    self.fitted = fitted;
                     if caught_up {
                         self.next = Step::TellCaughtUp { next_position };
                     }
@@ -253,32 +263,28 @@ impl Follower {
     /// Reads a page: new events in memory directly, everything else on another thread. In the second case it also
     /// starts to read the next page.
     async fn page(&mut self) -> Result<WirePage, Status> {
+        let last = std::mem::take(&mut self.fitted);
         let reading = match self.source.take().expect("every page puts the source back") {
             SourceState::ReadsAhead(reading) => reading,
             SourceState::Idle(mut cursor) => {
+                let mut room = wait_for_room(&self.node, &self.holder, last).await?;
                 let (reader, source) = (self.member.reader(), &cursor.source);
                 if cursor.is_cheap(&reader) {
-                    let page =
-                        cursor.read(&reader, limits::LIVE_PAGE_EVENTS_MAX, self.upcasts.is_some());
+                    room.events_max = room.events_max.min(limits::LIVE_PAGE_EVENTS_MAX);
+                    let page = cursor.read(&reader, &room, self.upcasts.is_some());
                     self.source = Some(SourceState::Idle(cursor));
                     return page.map_err(wire::read_failed);
                 }
                 if !source.is_in_memory(&cursor.locator(&reader)) {
                     wait_for_memory(&self.node, &self.member).await?;
                 }
-                self.read_elsewhere(cursor)
+                self.read_elsewhere(cursor, room)
             }
         };
-        let (source, page) = match reading.await {
-            Ok(read) => read,
-            Err(ended) if ended.is_panic() => std::panic::resume_unwind(ended.into_panic()),
-            // The runtime is being dropped, and this stream with it.
-            Err(_never_read) => std::future::pending().await,
-        };
-        let reads_ahead = self.member.intake().memory().pressure().reads_ahead();
+        let (source, page) = reading.finish().await;
         self.source = Some(match &page {
-            Ok(page) if !page.caught_up && reads_ahead => {
-                SourceState::ReadsAhead(self.read_elsewhere(source))
+            Ok(page) if !page.caught_up && read_ahead::is_worth_it(&self.member, &page.fitted) => {
+                SourceState::ReadsAhead(self.read_elsewhere(source, self.holder.room()))
             }
             _ => SourceState::Idle(source),
         });
@@ -286,16 +292,17 @@ impl Follower {
     }
 
     /// Starts to read a page on another thread.
-    fn read_elsewhere(&self, mut cursor: Cursor) -> JoinHandle<(Cursor, Result<WirePage, Status>)> {
-        let member = Arc::clone(&self.member);
+    fn read_elsewhere(
+        &self,
+        mut cursor: Cursor,
+        room: Room,
+    ) -> ReadAhead<(Cursor, Result<WirePage, Status>)> {
         let upcast = self.upcasts.is_some();
-        tokio::spawn(async move {
-            let reader = member.reader();
-            let read = move || {
-                let page = cursor.read(&reader, limits::READ_PAGE_EVENTS_MAX, upcast);
-                (cursor, page.map_err(wire::read_failed))
-            };
-            member.offload().run(read).await
+        let is_lookup = self.selector.stream().is_some() && !self.selector.is_costly();
+        let lane = if is_lookup { Lane::Reads } else { Lane::Scans };
+        ReadAhead::start(&self.member, lane, move |reader| {
+            let page = cursor.read(reader, &room, upcast);
+            (cursor, page.map_err(wire::read_failed))
         })
     }
 }

@@ -18,13 +18,12 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use reckon_base::supervise::supervise;
-use reckon_base::{limits, task};
+use reckon_base::task;
 use reckon_delivery::emitters::Emitters;
 use reckon_delivery::interests::Interests;
 use reckon_delivery::monitor;
 use reckon_raft::Member;
 use reckon_requests::admission::Admission;
-use reckon_requests::in_flight::InFlight;
 use reckon_requests::leading::Router;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::upcast::Upcasts;
@@ -41,8 +40,6 @@ pub struct SubscriptionsService {
     router: Arc<Router>,
     upcasts: Upcasts,
     interests: Interests,
-    pub(crate) followers: InFlight,
-    consumers: InFlight,
     emitters: Arc<OnceLock<Emitters>>,
 }
 
@@ -71,8 +68,6 @@ impl SubscriptionsService {
         let admission = &pipeline.admission;
         let service = Self {
             interests: waking::start(admission.node(), admission.metrics().clone()),
-            followers: InFlight::new("followers_max", limits::FOLLOWERS_MAX),
-            consumers: InFlight::new("node_consumers_max", limits::NODE_CONSUMERS_MAX),
             emitters: Arc::default(),
             admission: pipeline.admission.clone(),
             router: pipeline.router.clone(),

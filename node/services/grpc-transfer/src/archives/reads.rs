@@ -51,7 +51,7 @@ impl ArchivesService {
         wire::check_stream_id(&stream_id)?;
         let from = wire::archive_page_token(&page_token)?;
         let member = admit_call(&self.admission, deadline).await?;
-        let _slot = self.admission.reads().enter()?;
+        let _slot = self.admission.enter_read()?;
         admission::read_state(&member, deadline, move |reader| {
             let page = reader.archives(&stream_id, from, limits::ARCHIVES_PAGE_MAX)?;
             let end = reader.last_archive(&stream_id)?.map_or(0, |last| last.last_version + 1);
@@ -72,7 +72,7 @@ impl ArchivesService {
     ) -> Result<v1::ExistsArchiveResponse, Status> {
         let selection = Selection::new(request.stream_id, request.key)?;
         let member = admit_call(&self.admission, deadline).await?;
-        let _slot = self.admission.reads().enter()?;
+        let _slot = self.admission.enter_read()?;
         Ok(v1::ExistsArchiveResponse {
             exists: selection.find(&member, 0, deadline).await?.is_some(),
         })

@@ -13,6 +13,7 @@ use reckon_kurrentdb_api::read_response::Content;
 use reckon_kurrentdb_api::{self as api, groups};
 use reckon_requests::admission::check_serving;
 use reckon_requests::answer::Pages;
+use reckon_requests::budgeted::hand_over_pages;
 use reckon_requests::callers::Caller;
 use reckon_requests::decide::Arrival;
 use reckon_requests::forward::deadline_exceeded;
@@ -29,7 +30,7 @@ use super::name::GroupName;
 use crate::Store;
 use crate::needs::Needs;
 use crate::read::{Event, PageBuilder, Presenter, message};
-use crate::refusal::{flatten, invalid, missing, shortened};
+use crate::refusal::{invalid, missing, shortened, translate_end};
 
 type Answers = mpsc::Sender<Result<Vec<api::ReadResponse>, Status>>;
 
@@ -66,6 +67,7 @@ pub async fn answer(
     path: &'static str,
     request: Request<Streaming<groups::ConsumeRequest>>,
 ) -> Result<Response<Pages<api::ReadResponse>>, Status> {
+    let store = &store.for_call(&request);
     let (metadata, extensions, mut requests) = request.into_parts();
     let first = timeout_at(store.step_deadline(), requests.message())
         .await
@@ -114,7 +116,7 @@ pub async fn answer(
         );
         Ok(ReceiverStream::new(receiver).boxed())
     };
-    Ok(store.guard.streamed(path, request, consume).await?.map(flatten))
+    Ok(hand_over_pages(store.guard.streamed(path, request, consume).await?.map(translate_end)))
 }
 
 impl Consumer {
@@ -249,8 +251,10 @@ impl Attachment {
         let (requests, receiver) = mpsc::unbounded_channel();
         let arrival = Arrival::until(store.step_deadline());
         let receiver = UnboundedReceiverStream::new(receiver).boxed();
-        let mut answers =
-            store.subscriptions.open_consumer(open.clone(), receiver, arrival).await?;
+        let mut answers = store
+            .subscriptions
+            .open_consumer(open.clone(), receiver, store.holder.clone(), arrival)
+            .await?;
         if let Some(FromStore::Opened(opened)) =
             answers.next().await.transpose()?.and_then(|it| it.message)
         {

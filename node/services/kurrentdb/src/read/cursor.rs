@@ -8,13 +8,14 @@ use futures::future::ready;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
+use reckon_base::offload::Lane;
 use reckon_engine::engine::{AllRead, Direction, ReadError, Referrers, StateReader, StreamState};
 use reckon_engine::event::described_stream;
 use reckon_grpc_data::ReadBatch;
 use reckon_requests::admission;
 use reckon_requests::answer::Pages;
 use reckon_retention::stream_metadata::{self, StreamLimits};
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::firsts::keep_first_events;
 use super::{Event, Selection};
@@ -118,7 +119,6 @@ impl Cursor {
                     }
                     return Ok(Some(batch));
                 }
-                Some(Err(status)) if Reason::of(&status) == Some(Reason::DeadlineExceeded) => {}
                 Some(Err(status)) => return Err(status),
                 None if self.outstanding > 0 => break,
                 None => self.asked = self.asked.saturating_mul(4),
@@ -251,7 +251,7 @@ impl Cursor {
     }
 
     async fn read_stream(&mut self, request: v1::ReadRequest) -> Result<(), Status> {
-        let answer = self.store.streams.read_as(Request::new(request), Left, Right).await?;
+        let answer = self.store.streams.read_as(self.store.request(request), Left, Right).await?;
         let header = self.begin(answer).await?;
         self.first_version = self.first_version.max(header.first_version.cast_unsigned());
         self.last_version.get_or_insert(header.last_version.cast_unsigned());
@@ -259,7 +259,8 @@ impl Cursor {
     }
 
     async fn read_all(&mut self, request: v1::ReadAllRequest) -> Result<(), Status> {
-        let answer = self.store.streams.read_all_as(Request::new(request), Left, Right).await?;
+        let answer =
+            self.store.streams.read_all_as(self.store.request(request), Left, Right).await?;
         self.next_position = self.begin(answer).await?.next_position;
         Ok(())
     }
@@ -295,14 +296,16 @@ impl Cursor {
             let (store, member, referrers) = (store.clone(), member.clone(), referrers.clone());
             async move {
                 let Some(from) = from else { return Ok(None) };
-                let _slot = store.admission.reads().enter()?;
+                let _slot = store.admission.enter_read()?;
+                let _page = store.holder.take(limits::READ_PAGE_BYTES_MAX).await;
                 let read = move |reader: &StateReader| -> Result<_, ReadError> {
                     reader.referrers(
                         &referrers,
                         &AllRead { from, last, direction, events_max, ..AllRead::default() },
                     )
                 };
-                let page = admission::read_state(&member, store.step_deadline(), read).await?;
+                let page =
+                    admission::read_in(Lane::Reads, &member, store.step_deadline(), read).await?;
                 let events = page.events.into_iter().map(Event::Stored).collect();
                 Ok(Some((Batch { events, notes: v1::EventBatch::default() }, page.next)))
             }

@@ -18,6 +18,7 @@ use reckon_kurrentdb_api::read_options::{Extent, Source as Given};
 use reckon_kurrentdb_api::read_response::Content;
 use reckon_kurrentdb_api::{self as api, in_all, in_stream};
 use reckon_requests::answer::Pages;
+use reckon_requests::budgeted::hand_over_pages;
 use reckon_security::right::Action;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
@@ -26,7 +27,7 @@ use self::cursor::{Cursor, Range};
 use self::event::ORIGIN;
 use crate::filter::{Filter, Matcher};
 use crate::needs::Needs;
-use crate::refusal::{beyond_end, flatten, invalid, missing};
+use crate::refusal::{beyond_end, invalid, missing, translate_end};
 use crate::source::{Source, own_stream, stream_name};
 use crate::{Store, wire_position};
 
@@ -99,6 +100,7 @@ impl Store {
         path: &'static str,
         request: Request<api::ReadRequest>,
     ) -> Result<Response<Pages<api::ReadResponse>>, Status> {
+        let store = &self.for_call(&request);
         let (metadata, extensions, message) = request.into_parts();
         let options = message.options.ok_or_else(|| missing("the source of the read"))?;
         let (source, place) = source_of(&options)?;
@@ -130,11 +132,11 @@ impl Store {
                 Extent::Count(count) => {
                     let tells_end = options.control.is_some_and(|it| it.compatibility >= 1);
                     let asked = counted::Asked { place, is_backward, count, tells_end };
-                    counted::open(self, selection, asked, presenter).await
+                    counted::open(store, selection, asked, presenter).await
                 }
                 Extent::Subscription(_) => {
                     Box::pin(subscription::open(
-                        self,
+                        store,
                         selection,
                         place,
                         options.filter.as_ref(),
@@ -144,7 +146,7 @@ impl Store {
                 }
             }
         };
-        Ok(self.guard.streamed(path, request, read).await?.map(flatten))
+        Ok(hand_over_pages(self.guard.streamed(path, request, read).await?.map(translate_end)))
     }
 
     /// Refuses a start beyond the end of the store. Its reader would miss all events until the store has grown that far.

@@ -12,7 +12,7 @@ use reckon_grpc_data::ReadBatch;
 use reckon_kurrentdb_api as api;
 use reckon_kurrentdb_api::read_response::Content;
 use reckon_requests::answer::Pages;
-use tonic::{Request, Status};
+use tonic::Status;
 
 use super::cursor::{Cursor, Range};
 use super::skips::Skips;
@@ -237,7 +237,7 @@ impl Subscription {
             Kind::At(self.next.max(end_of(&self.cursor)))
         };
         let request = self.to_request(kind);
-        self.follower = Some(self.store.subscriptions.follow(Request::new(request)).await?);
+        self.follower = Some(self.store.subscriptions.follow(self.store.request(request)).await?);
         Ok(())
     }
 

@@ -70,7 +70,7 @@ impl Secret {
     /// text. In a text file, a byte order mark is not a part of the secret.
     pub fn load(file: &Path, variable: Option<&[u8]>) -> Result<Self, SecretError> {
         if !file.as_os_str().is_empty() {
-            let saved = std::fs::read(file)
+            let saved = reckon_api::text::read_file(file)
                 .map_err(|source| SecretError::Unreadable { file: file.to_owned(), source })?;
             let text = std::str::from_utf8(&saved).ok();
             let marked = text.and_then(|text| text.strip_prefix('\u{feff}'));

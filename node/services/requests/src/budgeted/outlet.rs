@@ -1,0 +1,139 @@
+//! The body of an answer. HTTP/2 keeps what it has got until the client reads it, so it gets a large message in pieces.
+//! The rest has a share, and the budget can drop it by ending the call.
+
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body::{Body as HttpBody, Frame};
+use parking_lot::Mutex;
+use reckon_base::budget::{Call, Holder, Share};
+use reckon_base::limits;
+use tokio::time::Instant;
+use tonic::Status;
+use tonic::body::Body;
+
+#[derive(Debug, Default)]
+pub(super) struct Outlet {
+    /// `None`: the handler has not answered yet, or the budget has ended the call.
+    sending: Mutex<Option<Sending>>,
+    has_received_much: AtomicBool,
+}
+
+#[derive(Debug)]
+struct Sending {
+    source: Body,
+    holder: Holder,
+    unsent: Option<(Bytes, Share)>,
+    /// When HTTP/2 got the last frame, if it has not asked for another one since.
+    passed_at: Option<Instant>,
+}
+
+struct OutletBody(Arc<Outlet>);
+
+type Polled = Poll<Option<Result<Frame<Bytes>, Status>>>;
+
+impl Outlet {
+    pub fn open(self: Arc<Self>, source: Body, holder: Holder) -> Body {
+        if source.is_end_stream() {
+            return source;
+        }
+        *self.sending.lock() = Some(Sending { source, holder, unsent: None, passed_at: None });
+        Body::new(OutletBody(self))
+    }
+
+    fn poll_piece(&self, sending: &mut Sending, context: &mut Context<'_>) -> Polled {
+        let (mut rest, share) = if let Some(unsent) = sending.unsent.take() {
+            unsent
+        } else {
+            let frame = ready!(Pin::new(&mut sending.source).poll_frame(context)).transpose()?;
+            let is_large = |data: &&Bytes| data.len() > limits::SMALL_PAGE_BYTES_MAX;
+            let Some(data) = frame.as_ref().and_then(Frame::data_ref).filter(is_large) else {
+                return Poll::Ready(frame.map(Ok));
+            };
+            (data.clone(), sending.holder.charge_answer(data.len()).ok_or_else(reset)?)
+        };
+        let piece = rest.split_to(rest.len().min(limits::ANSWER_PIECE_BYTES));
+        if rest.is_empty() {
+            self.has_received_much.store(true, Ordering::Relaxed);
+        } else {
+            sending.unsent = Some((rest, share));
+        }
+        // A slice would keep the whole message in memory.
+        Poll::Ready(Some(Ok(Frame::data(Bytes::copy_from_slice(&piece)))))
+    }
+}
+
+impl Call for Outlet {
+    fn has_received_much(&self) -> bool {
+        self.has_received_much.load(Ordering::Relaxed)
+    }
+
+    fn end_if_stalled(&self, patience: Duration) {
+        // A locked answer is being sent.
+        let Some(mut sending) = self.sending.try_lock() else { return };
+        let is_stalled = |it: &mut Sending| it.passed_at.is_some_and(|at| at.elapsed() >= patience);
+        if sending.take_if(is_stalled).is_some() {
+            tracing::debug!(
+                "a call is ended, because its client does not read and memory is short"
+            );
+        }
+    }
+}
+
+impl HttpBody for OutletBody {
+    type Data = Bytes;
+    type Error = Status;
+
+    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled {
+        let mut sending = self.0.sending.lock();
+        let sending = sending.as_mut().ok_or_else(reset)?;
+        let polled = self.0.poll_piece(sending, context);
+        sending.passed_at = polled.is_ready().then(Instant::now);
+        polled
+    }
+}
+
+/// No status can follow a part of a message. All clients report this reset as `UNAVAILABLE`.
+fn reset() -> Status {
+    h2::Error::from(h2::Reason::REFUSED_STREAM).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Weak;
+
+    use http_body_util::{BodyExt as _, Full};
+    use reckon_base::budget::Budget;
+    use tonic::Code;
+
+    use super::*;
+
+    const MESSAGE_BYTES: usize = 1 << 20;
+
+    fn answer(budget: &Budget) -> Body {
+        let outlet = Arc::new(Outlet::default());
+        let holder = budget.holder(Some(Arc::downgrade(&outlet) as Weak<dyn Call>));
+        outlet.open(Body::new(Full::new(Bytes::from(vec![7; MESSAGE_BYTES]))), holder)
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn stalled_answer_ends_only_for_a_waiter() {
+        let budget = Budget::new(1);
+        let mut slow = answer(&budget);
+        slow.frame().await.unwrap().unwrap();
+        tokio::time::advance(Duration::from_hours(1)).await;
+        let rest = slow.collect().await.unwrap().to_bytes();
+        assert_eq!(rest.len(), MESSAGE_BYTES - limits::ANSWER_PIECE_BYTES);
+
+        let mut stalled = answer(&budget);
+        stalled.frame().await.unwrap().unwrap();
+        assert_eq!(budget.used_bytes(), MESSAGE_BYTES);
+        drop(budget.holder(None).take(1).await);
+        assert_eq!(budget.used_bytes(), 0);
+        assert_eq!(stalled.frame().await.unwrap().unwrap_err().code(), Code::Unavailable);
+    }
+}
