@@ -9,7 +9,6 @@ use futures::try_join;
 use reckon_base::limits;
 use reckon_engine::engine::keys::KEY_PAGE_KEYS;
 
-use super::erased_names::ErasedNames;
 use super::pages::OwnPage;
 use super::versions::{FoundTable, Version};
 use super::{KeySource, update_all};
@@ -24,47 +23,33 @@ pub struct GrowingPages {
     source: KeySource,
     /// The newest versions of the pages that are about to be written.
     examined: BTreeMap<u64, Option<FoundTable>>,
-    /// Read with the examined pages.
-    erased: ErasedNames,
     written: BTreeMap<u64, OwnPage>,
 }
 
 impl GrowingPages {
-    pub fn new(folder: Folder, source: KeySource) -> Self {
-        let erased = ErasedNames::default();
-        Self { folder, source, examined: BTreeMap::new(), erased, written: BTreeMap::new() }
+    pub const fn new(folder: Folder, source: KeySource) -> Self {
+        Self { folder, source, examined: BTreeMap::new(), written: BTreeMap::new() }
     }
 
     /// Reads the last pages that lack keys of the store. `saved`: the number of keys that the table certainly has.
     pub async fn examine(&mut self, saved: u64) -> Result<(), BackupError> {
-        let pages = self.pages_after(saved);
-        if pages.is_empty() {
-            self.examined.clear();
-            return Ok(());
-        }
-        let pages = pages.rev().take(limits::KEY_PAGES_IN_FLIGHT_MAX);
+        let pages = self.pages_after(saved).rev().take(limits::KEY_PAGES_IN_FLIGHT_MAX);
         let own = &*self;
         let reading = pages.map(|page| async move { Ok((page, own.newest(page, saved).await?)) });
-        let generation = own.source.lineage.generation;
-        let (examined, erased) =
-            try_join!(update_all(reading), own.folder.erased_names(generation))?;
-        self.examined = examined.into_iter().collect();
-        self.erased = erased;
+        self.examined = update_all(reading).await?.into_iter().collect();
         Ok(())
     }
 
     /// Afterwards the table has the keys with these numbers. [`Self::confirm`] must follow.
     pub async fn write(&mut self, keys: Range<u64>, job: &Job) -> Result<(), BackupError> {
-        let Self { folder, source, examined, erased, .. } = self;
-        let (folder, source, erased) = (&*folder, &*source, &*erased);
+        let Self { folder, source, examined, .. } = self;
+        let (folder, source) = (&*folder, &*source);
         let writing = (keys.start / KEY_PAGE_KEYS..keys.end.div_ceil(KEY_PAGE_KEYS)).map(|page| {
             let examined = examined.remove(&page);
             async move {
                 job.check()?;
                 match examined {
-                    Some(newest) => {
-                        Ok(Some((page, folder.put_page(source, page, newest, erased).await?)))
-                    }
+                    Some(newest) => Ok(Some((page, folder.put_page(source, page, newest).await?))),
                     None => folder.write_page(source, page).await.map(|()| None),
                 }
             }
@@ -75,9 +60,14 @@ impl GrowingPages {
 
     /// Reads the written pages back, and deletes their earlier versions.
     pub async fn confirm(&self) -> Result<(), BackupError> {
-        update_all(self.written.iter().map(|(page, own)| self.confirm_page(*page, own)))
-            .await
-            .map(drop)
+        let lineage = self.source.lineage;
+        let confirming = self.written.iter().map(|(page, own)| self.confirm_page(*page, own));
+        let (_, erased) =
+            try_join!(update_all(confirming), self.folder.erased_names(lineage.generation))?;
+        for (page, own) in &self.written {
+            erased.erase_in(&self.folder.page(lineage, *page), &own.table).await?;
+        }
+        Ok(())
     }
 
     /// Completes the last pages of so many keys. An earlier writer may have stopped before it confirmed them.

@@ -11,14 +11,11 @@ use reckon_engine::engine::{ReadError, StateReader};
 
 use super::erased_names::ErasedNames;
 use super::versions::Versions;
-use super::{KeySource, damaged, failed, update_all};
+use super::{KeySource, update_all};
 use crate::error::BackupError;
 use crate::manifest::Manifest;
 use crate::promotion::Stage;
 use crate::repository::Folder;
-
-/// How often a table is read while other members replace it.
-const WRITE_ATTEMPTS: usize = 8;
 
 const SUCCESSORS: &str = "successors";
 
@@ -203,29 +200,21 @@ async fn lost_erasures(
     Ok(names)
 }
 
-/// Returns the master keys that the table needs afterwards. Only one writer can create the successor of a version, so
-/// no erasure of another writer is lost.
+/// Returns the master keys that the table needs afterwards.
 async fn update_table(
     versions: Versions<'_>,
     source: &KeySource,
     erasures: &Erasures,
 ) -> Result<BTreeSet<MasterKeyId>, BackupError> {
-    for _ in 0..WRITE_ATTEMPTS {
-        let Some((version, table)) = versions.newest().await? else { return Ok(BTreeSet::new()) };
-        let (mut table, keys, mut changed) = (table.map_err(damaged)?, source.reader.keys(), false);
-        for key in table.keys.iter_mut().filter(|key| !key.is_erased()) {
-            if let Some(erased_us) = erasures.time_of(key, &source.reader)? {
-                (*key, changed) = (key.erased_at(erased_us), true);
-            }
-            changed |= source.rewrap(&keys, key);
-        }
-        if !changed {
-            return versions.delete_below(version).await.map(|()| table.masters());
-        }
-        let next = versions.path_of((version.0, version.1, version.2 + 1));
-        versions.folder.create(&next, table.encode().into()).await?;
-    }
-    Err(failed("it was replaced during each update"))
+    let keys = source.reader.keys();
+    let update = |key: &mut Key| {
+        let Some(erased_us) = erasures.time_of(key, &source.reader)? else {
+            return Ok(source.rewrap(&keys, key));
+        };
+        *key = key.erased_at(erased_us);
+        Ok(true)
+    };
+    versions.change_live_keys(update).await
 }
 
 impl Erasures {

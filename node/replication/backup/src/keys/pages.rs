@@ -2,13 +2,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use futures::{StreamExt as _, TryStreamExt as _, stream, try_join};
+use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::path::Path;
 use reckon_base::limits;
 use reckon_engine::engine::keys::KeyTable;
 use tokio::time::{Instant, sleep};
 
-use super::erased_names::ErasedNames;
 use super::versions::{FoundTable, Version, Versions, parse_name};
 use super::{KeySource, update_all};
 use crate::digest;
@@ -75,19 +74,20 @@ impl Folder {
         page: u64,
     ) -> Result<(), BackupError> {
         let versions = self.page(source.lineage, page);
-        let (newest, erased) =
-            try_join!(versions.newest(), self.erased_names(source.lineage.generation))?;
-        let own = self.put_page(source, page, newest, &erased).await?;
-        self.confirm_page(&versions, &own).await
+        let own = self.put_page(source, page, versions.newest().await?).await?;
+        self.confirm_page(&versions, &own).await?;
+        if !own.is_new {
+            return Ok(());
+        }
+        self.erased_names(source.lineage.generation).await?.erase_in(&versions, &own.table).await
     }
 
-    /// Writes the page of the store, unless the newest version has the same keys. `erased`: by a successor.
+    /// Writes the page of the store, unless the newest version has the same keys.
     pub(super) async fn put_page(
         &self,
         source: &KeySource,
         page: u64,
         newest: Option<FoundTable>,
-        erased: &ErasedNames,
     ) -> Result<OwnPage, BackupError> {
         let mut own = self
             .page_since(source, page, newest.as_ref().map_or(0, |(version, _)| version.1))
@@ -101,12 +101,6 @@ impl Folder {
             && self.replacement().await?.is_some()
         {
             own.inherit_changes(table);
-        }
-        let uploaded = newest.as_ref().and_then(|(_, table)| table.as_ref().ok());
-        for key in own.keys.iter_mut().skip(uploaded.map_or(0, |table| table.keys.len())) {
-            if let Some(erased_us) = erased.time_of(key).filter(|_| !key.is_erased()) {
-                *key = key.erased_at(erased_us);
-            }
         }
         let mut version = (source.lineage.epoch, own.revision(), fingerprint(&own));
         match newest {

@@ -107,6 +107,7 @@ async fn late_upload_omits_key_that_successor_erased() {
     let mut names = erased_names::ErasedNames::default();
     successor.reader.key_page(0).unwrap().keys.iter().for_each(|key| names.add(key));
     folder.write_erased_names(0, &names).await.unwrap();
+    folder.write_erased_names(0, &erased_names::ErasedNames::default()).await.unwrap();
     back_up(&folder, &source).await.unwrap();
     assert_eq!(erased(&first_table(&folder, PAGED, 1)).await, [false, true, false]);
 

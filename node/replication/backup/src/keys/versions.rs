@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 
 use object_store::path::Path;
 use reckon_base::limits;
-use reckon_engine::engine::keys::{KeyTable, KeyTableError};
+use reckon_engine::encryption::MasterKeyId;
+use reckon_engine::engine::keys::{Key, KeyTable, KeyTableError};
 
 use super::{TABLE, damaged, failed};
 use crate::error::BackupError;
@@ -13,6 +14,8 @@ use crate::repository::Folder;
 
 /// How often a reader lists the versions. A writer may replace the table during a listing, or after it.
 const READ_ATTEMPTS: usize = 3;
+/// How often a table is read while other members replace it.
+const WRITE_ATTEMPTS: usize = 8;
 
 /// Epoch, revision, and a number that orders versions with the same revision.
 pub(super) type Version = (u64, u64, u64);
@@ -96,6 +99,28 @@ impl Versions<'_> {
             self.delete(&self.path_of(version)).await?;
         }
         Ok(())
+    }
+
+    /// `change` returns whether it has changed a key. Only one writer can create the successor of a version, so no erasure
+    /// of another writer is lost. Returns the master keys that the table needs afterwards.
+    pub async fn change_live_keys(
+        &self,
+        change: impl Fn(&mut Key) -> Result<bool, BackupError>,
+    ) -> Result<BTreeSet<MasterKeyId>, BackupError> {
+        for _ in 0..WRITE_ATTEMPTS {
+            let Some((version, table)) = self.newest().await? else { return Ok(BTreeSet::new()) };
+            let mut table = table.map_err(damaged)?;
+            let mut has_changed = false;
+            for key in table.keys.iter_mut().filter(|key| !key.is_erased()) {
+                has_changed |= change(key)?;
+            }
+            if !has_changed {
+                return self.delete_below(version).await.map(|()| table.masters());
+            }
+            let next = self.path_of((version.0, version.1, version.2 + 1));
+            self.folder.create(&next, table.encode().into()).await?;
+        }
+        Err(failed("it was replaced during each update"))
     }
 
     /// Deletes the earlier versions, and checks the result: they may have erased keys.

@@ -86,12 +86,24 @@ impl Holder {
         self.budget.take_if(part, bytes, self.call.as_ref(), |ledger| ledger.has_room(part, bytes))
     }
 
-    /// Counts an encoded answer, which replaces its page. `None`: answers that have had no turn use twice the budget.
+    /// Lets the budget end the call for a share that was taken without this holder.
+    pub fn adopt(&self, share: &Share) {
+        let entry = self.call.clone().map(|call| (share.id, (share.part, call)));
+        self.budget.0.lock().calls.extend(entry);
+    }
+
+    /// Counts an encoded answer, which replaces its page. `None`: it is large, and answers that have had no turn use twice
+    /// their part.
     pub fn charge_answer(&self, bytes: usize) -> Option<Share> {
-        let is_bearable =
-            |ledger: &Ledger<_>| ledger.used(Part::Pages) / 2 <= ledger.capacity(Part::Pages);
-        self.try_take(Part::Ahead, bytes)
-            .or_else(|| self.budget.take_if(Part::Pages, bytes, self.call.as_ref(), is_bearable))
+        if let Some(share) = self.try_take(Part::Ahead, bytes) {
+            return Some(share);
+        }
+        self.budget.end_stalled_calls();
+        let is_bearable = |ledger: &Ledger<_>| {
+            bytes <= limits::ANSWER_OF_WRITES_BYTES_MAX
+                || ledger.used(Part::Pages) / 2 <= ledger.capacity(Part::Pages)
+        };
+        self.budget.take_if(Part::Pages, bytes, self.call.as_ref(), is_bearable)
     }
 }
 

@@ -70,6 +70,10 @@ impl Budget {
         self.0.lock().ledger.used_in_total()
     }
 
+    pub fn used_by(&self, part: Part) -> usize {
+        self.0.lock().ledger.used(part)
+    }
+
     pub fn has_room(&self, part: Part, bytes: usize) -> bool {
         self.0.lock().ledger.has_room(part, bytes)
     }
@@ -122,8 +126,8 @@ impl Budget {
         share
     }
 
-    /// The holders of [`Part::Ahead`] always get more time, because a page of many events takes a slow client longer.
-    fn end_stalled_calls(&self) {
+    /// Call this when a part is full. The holders of [`Part::Ahead`] always get more time, because a page of many events takes a slow client longer.
+    pub fn end_stalled_calls(&self) {
         let calls: Vec<_> = {
             let mut accounts = self.0.lock();
             let is_recent = |at: Instant| at.elapsed() < limits::STALL_SEARCH_INTERVAL;
@@ -157,6 +161,12 @@ impl Accounts {
     }
 }
 
+impl Share {
+    pub const fn bytes(&self) -> usize {
+        self.bytes
+    }
+}
+
 impl Drop for Share {
     fn drop(&mut self) {
         let mut accounts = self.budget.0.lock();
@@ -164,8 +174,8 @@ impl Drop for Share {
         if !(is_page && accounts.ledger.leave(self.id)) {
             accounts.ledger.give_back(self.part, self.bytes);
         }
+        accounts.calls.remove(&self.id);
         if is_page {
-            accounts.calls.remove(&self.id);
             accounts.serve_line();
         }
     }

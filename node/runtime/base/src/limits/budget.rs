@@ -16,6 +16,8 @@ pub const SMALL_PAGE_EVENTS_MAX: usize = 32;
 pub const PAGE_EVENT_EXTRA_BYTES: usize = 128;
 /// A large answer is passed to HTTP/2 in pieces of its usual frame size, so that the rest can still be dropped.
 pub const ANSWER_PIECE_BYTES: usize = 16 << 10;
+/// An answer up to this size is always sent, because it may confirm writes.
+pub const ANSWER_OF_WRITES_BYTES_MAX: usize = 256 << 10;
 /// A call is ended if its client has received nothing for so long while other readers wait for its share.
 pub const STALL_BESIDE_LINE_MAX: Duration = Duration::from_secs(5);
 /// Time between two searches for such calls.

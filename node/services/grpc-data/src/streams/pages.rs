@@ -127,6 +127,7 @@ impl<R> PageSource<R> {
             let events = events.into_iter().map(|(message, _fitted)| message);
             return Box::pin(stream::iter([header].into_iter().chain(events).map(Ok)));
         }
+        self.holder.adopt(&slot);
         let Self { member, holder, lane, limit, filter, read } = self;
         let source = PageSource { member, holder, lane, limit, filter, read: Arc::new(read) as _ };
         let next = NextPage::Read(first);

@@ -5,9 +5,10 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, LazyLock};
 
 use futures::{FutureExt as _, Stream, StreamExt as _, stream};
+use prost::Message as _;
 use reckon_api::{Reason, v1};
 use reckon_base::budget::{Holder, Share};
-use reckon_base::task;
+use reckon_base::{limits, task};
 use reckon_delivery::buffered::BufferedEvent;
 use reckon_delivery::dispatch::{ConsumerId, Delivery, Demand};
 use reckon_delivery::emitter::{Attached, EmitterHandle, NewConsumer, Order};
@@ -122,7 +123,7 @@ impl SubscriptionsService {
                 let stall = async move { own.advance().wait_for_stall(|_| true).await };
                 let _ = rest.send(Messages::new(requests.take_until(stall)));
                 let answers =
-                    forward_answers(slot, answer.map_err(|status| leader_status(&status))?);
+                    forward_answers(slot, holder, answer.map_err(|status| leader_status(&status))?);
                 return Ok(stalls.guard(end_with(answers, leader_change(&member))));
             }
             let refused = match self.attach(&member, open, arrival.deadline).await {
@@ -361,9 +362,21 @@ fn forward_requests(
 /// Returns the leader's answers for the consumer.
 fn forward_answers(
     slot: Share,
+    holder: Holder,
     answer: Response<Streaming<v1::ConsumeResponse>>,
 ) -> Pages<v1::ConsumeResponse> {
-    let answers = answer.into_inner().map(|answer| answer.map_err(|status| leader_status(&status)));
+    let answers = answer.into_inner().then(move |answer| {
+        let holder = holder.clone();
+        async move {
+            let answer = answer.map_err(|status| leader_status(&status))?;
+            let bytes = answer.encoded_len();
+            if bytes > limits::SMALL_PAGE_BYTES_MAX {
+                // The encoded answer takes over this share.
+                drop(holder.take(bytes).await);
+            }
+            Ok(answer)
+        }
+    });
     hold_slot(slot, answers)
 }
 

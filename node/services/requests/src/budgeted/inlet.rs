@@ -10,8 +10,10 @@ use bytes::{Buf as _, Bytes, BytesMut};
 use http::Uri;
 use http_body::{Body as HttpBody, Frame};
 use parking_lot::Mutex;
+use reckon_api::Reason;
 use reckon_base::budget::{Budget, Part, Share};
 use reckon_base::limits;
+use tokio::time::{Instant, Sleep, sleep};
 use tonic::Status;
 use tonic::body::Body;
 
@@ -31,8 +33,8 @@ pub(super) struct Inlet {
     passing_bytes: usize,
     /// The beginning of a header, or of a large message with its header.
     collected: BytesMut,
-    /// Those of the current message. A call with many answers keeps them until it asks for the next one.
-    current: Vec<Share>,
+    /// The share of the large message that is arriving, and the time by which its next bytes are due.
+    arriving: Option<(Share, Pin<Box<Sleep>>)>,
     until_answer: Arc<Mutex<Vec<Share>>>,
 }
 
@@ -46,7 +48,7 @@ impl Inlet {
             unread: Bytes::new(),
             passing_bytes: 0,
             collected: BytesMut::new(),
-            current: Vec::new(),
+            arriving: None,
             until_answer: Arc::default(),
         }
     }
@@ -77,10 +79,10 @@ impl Inlet {
             self.passing_bytes = bytes;
             return Ok(Some(std::mem::take(&mut self.collected).freeze()));
         }
-        if self.current.is_empty() {
+        if self.arriving.is_none() {
             // The decoder copies the message, and the handler encodes it again.
-            let what = "requests of this size";
-            self.current.push(super::admit(&self.budget, Part::Requests, 2 * bytes, what)?);
+            let share = self.admit(2 * bytes)?;
+            self.arriving = Some((share, Box::pin(sleep(limits::READ_STALL_MAX))));
             self.collected.reserve(bytes);
         }
         self.collect_up_to(HEADER_BYTES + bytes);
@@ -88,14 +90,37 @@ impl Inlet {
             return Ok(None);
         }
         let message = std::mem::take(&mut self.collected).freeze();
+        let share = self.arriving.take().map(|(share, _due)| share);
         if let Some(method) = self.protocol.method(self.uri.path()) {
             let decoded_bytes = measure(&method.input(), &message[HEADER_BYTES..])?;
-            self.current.push(self.budget.charge(Part::Requests, decoded_bytes));
+            // A call with many answers limits its unanswered requests itself.
             if !(method.is_client_streaming() && method.is_server_streaming()) {
-                self.until_answer.lock().append(&mut self.current);
+                let decoded = self.budget.charge(Part::Requests, decoded_bytes);
+                self.until_answer.lock().extend(share.into_iter().chain([decoded]));
             }
         }
         Ok(Some(message))
+    }
+
+    /// A call is not refused because of its own earlier messages. Its handler limits their sum.
+    fn admit(&self, bytes: usize) -> Result<Share, Status> {
+        let own_bytes: usize = self.until_answer.lock().iter().map(Share::bytes).sum();
+        if own_bytes > 0 && own_bytes == self.budget.used_by(Part::Requests) {
+            return Ok(self.budget.charge(Part::Requests, bytes));
+        }
+        super::admit(&self.budget, Part::Requests, bytes, "requests of this size")
+    }
+
+    /// Fails if a large message has stopped arriving, so that it does not keep its share.
+    fn poll_stall(&mut self, context: &mut Context<'_>) -> Poll<Status> {
+        let Some((_share, due)) = &mut self.arriving else { return Poll::Pending };
+        ready!(due.as_mut().poll(context));
+        self.arriving = None;
+        let seconds = limits::READ_STALL_MAX.as_secs();
+        Poll::Ready(
+            Reason::DeadlineExceeded
+                .plain(format!("no part of the request has arrived for {seconds} s")),
+        )
     }
 
     fn collect_up_to(&mut self, bytes: usize) {
@@ -112,15 +137,17 @@ impl HttpBody for Inlet {
         mut self: Pin<&mut Self>,
         context: &mut Context<'_>,
     ) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        if self.collected.is_empty() {
-            self.current.clear();
-        }
         loop {
             if let Some(passing) = self.take_passing()? {
                 return Poll::Ready(Some(Ok(Frame::data(passing))));
             }
-            let frame = ready!(Pin::new(&mut self.body).poll_frame(context)).transpose()?;
-            match frame.map(Frame::into_data) {
+            let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) else {
+                return self.poll_stall(context).map(|stalled| Some(Err(stalled)));
+            };
+            if let Some((_share, due)) = &mut self.arriving {
+                due.as_mut().reset(Instant::now() + limits::READ_STALL_MAX);
+            }
+            match frame.transpose()?.map(Frame::into_data) {
                 Some(Ok(data)) => self.unread = data,
                 _ if !self.collected.is_empty() => {
                     return Poll::Ready(Some(Err(Status::internal("a message is cut off"))));
@@ -145,7 +172,7 @@ const fn is_small(bytes: usize) -> bool {
 mod tests {
     use futures::stream;
     use http_body_util::{BodyExt as _, StreamBody};
-    use reckon_api::{Reason, v1};
+    use reckon_api::v1;
 
     use super::*;
 
@@ -177,10 +204,21 @@ mod tests {
         }
     }
 
+    #[tokio::test(start_paused = true)]
+    async fn stalled_upload_gives_its_share_back() {
+        let budget = Budget::new(1);
+        let mut stalled = inlet(&Bytes::new(), 1, &budget, "Append");
+        stalled.unread = framed(&[LARGE]).slice(..100);
+        stalled.body =
+            Body::new(StreamBody::new(stream::pending::<Result<Frame<Bytes>, Status>>()));
+        let ended = stalled.frame().await.unwrap().unwrap_err();
+        assert_eq!((Reason::of(&ended), budget.used_bytes()), (Some(Reason::DeadlineExceeded), 0));
+    }
+
     #[tokio::test]
     async fn unanswered_request_keeps_its_share() {
         let budget = Budget::new(1);
-        let first = inlet(&framed(&[LARGE]), 100, &budget, "Append");
+        let first = inlet(&framed(&[LARGE, LARGE]), 100, &budget, "Append");
         let unanswered = first.shares_until_answer();
         first.collect().await.unwrap();
         let refused = inlet(&framed(&[LARGE]), 100, &budget, "Append").collect().await.unwrap_err();

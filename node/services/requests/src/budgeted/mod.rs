@@ -72,6 +72,7 @@ where
 /// Takes the share of one call, or refuses it. `what` names such calls in the plural.
 pub fn admit(budget: &Budget, part: Part, bytes: usize, what: &str) -> Result<Share, Status> {
     budget.try_take(part, bytes).ok_or_else(|| {
+        budget.end_stalled_calls();
         let maximum = (budget.capacity(part) / bytes).max(1);
         Reason::TooManyRequests.status(
             format!("the memory of this node has room for {maximum} {what} at once; retry later"),
