@@ -1525,7 +1525,7 @@ type RestoreRequest struct {
 	// backed up was open.
 	Activate bool `protobuf:"varint,8,opt,name=activate,proto3" json:"activate,omitempty"`
 	// Restores a point that may lack requested events, or revocations that the location has lost. Otherwise such a point
-	// is refused with BACKUP_INCOMPLETE.
+	// is refused with BACKUP_INCOMPLETE. Also restores a point whose master key the node lacks, instead of KEY_UNAVAILABLE.
 	AcceptIncomplete bool `protobuf:"varint,9,opt,name=accept_incomplete,json=acceptIncomplete,proto3" json:"accept_incomplete,omitempty"`
 	unknownFields    protoimpl.UnknownFields
 	sizeCache        protoimpl.SizeCache

@@ -694,7 +694,7 @@ type StatusResponse struct {
 	SealedPosition uint64 `protobuf:"varint,24,opt,name=sealed_position,json=sealedPosition,proto3" json:"sealed_position,omitempty"`
 	// The digest of the contents at `seal`, in hexadecimal. All replicas have the same digest at the same seal.
 	Digest string `protobuf:"bytes,25,opt,name=digest,proto3" json:"digest,omitempty"`
-	// Damaged files that are being fetched again from another member.
+	// Damaged files that are not repaired yet.
 	FencedFiles []string `protobuf:"bytes,26,rep,name=fenced_files,json=fencedFiles,proto3" json:"fenced_files,omitempty"`
 	// The last seals including `seal`, at most 16, the oldest first. They allow replicas to be compared that are a few
 	// seals apart.
@@ -743,6 +743,8 @@ type StatusResponse struct {
 	// At its last check, this member reached the peer port of its leader, but not the client port, to which it forwards
 	// appends. Nodes before version 0.2.5 never set it.
 	CannotForward bool `protobuf:"varint,50,opt,name=cannot_forward,json=cannotForward,proto3" json:"cannot_forward,omitempty"`
+	// Set on a member and on a standby, from version 0.3.0 on.
+	Scrub         *ScrubStatus `protobuf:"bytes,51,opt,name=scrub,proto3,oneof" json:"scrub,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
 }
@@ -1106,6 +1108,112 @@ func (x *StatusResponse) GetCannotForward() bool {
 	return false
 }
 
+func (x *StatusResponse) GetScrub() *ScrubStatus {
+	if x != nil {
+		return x.Scrub
+	}
+	return nil
+}
+
+// The scrubber of a node reads all its sealed files in passes, and compares them with their digests.
+type ScrubStatus struct {
+	state protoimpl.MessageState `protogen:"open.v1"`
+	// When the last complete pass ended, in microseconds since 1970 UTC. 0: none is complete yet.
+	CompletedUs uint64 `protobuf:"varint,1,opt,name=completed_us,json=completedUs,proto3" json:"completed_us,omitempty"`
+	// The time since then. Without a complete pass: the time since the first one began.
+	AgeMs uint64 `protobuf:"varint,2,opt,name=age_ms,json=ageMs,proto3" json:"age_ms,omitempty"`
+	// The time within which each file should be read: the setting `storage.scrub_interval_ms`.
+	IntervalMs uint64 `protobuf:"varint,3,opt,name=interval_ms,json=intervalMs,proto3" json:"interval_ms,omitempty"`
+	// `age_ms` exceeds `interval_ms`.
+	IsOverdue bool `protobuf:"varint,4,opt,name=is_overdue,json=isOverdue,proto3" json:"is_overdue,omitempty"`
+	// The size of the files of the running pass, and the part that it has read. 0: no pass is running.
+	BytesTotal uint64 `protobuf:"varint,5,opt,name=bytes_total,json=bytesTotal,proto3" json:"bytes_total,omitempty"`
+	BytesDone  uint64 `protobuf:"varint,6,opt,name=bytes_done,json=bytesDone,proto3" json:"bytes_done,omitempty"`
+	// When a damaged file was last found or repaired on this volume, in microseconds since 1970 UTC. 0: never.
+	DamageUs      uint64 `protobuf:"varint,7,opt,name=damage_us,json=damageUs,proto3" json:"damage_us,omitempty"`
+	unknownFields protoimpl.UnknownFields
+	sizeCache     protoimpl.SizeCache
+}
+
+func (x *ScrubStatus) Reset() {
+	*x = ScrubStatus{}
+	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+	ms.StoreMessageInfo(mi)
+}
+
+func (x *ScrubStatus) String() string {
+	return protoimpl.X.MessageStringOf(x)
+}
+
+func (*ScrubStatus) ProtoMessage() {}
+
+func (x *ScrubStatus) ProtoReflect() protoreflect.Message {
+	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	if x != nil {
+		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
+		if ms.LoadMessageInfo() == nil {
+			ms.StoreMessageInfo(mi)
+		}
+		return ms
+	}
+	return mi.MessageOf(x)
+}
+
+// Deprecated: Use ScrubStatus.ProtoReflect.Descriptor instead.
+func (*ScrubStatus) Descriptor() ([]byte, []int) {
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{10}
+}
+
+func (x *ScrubStatus) GetCompletedUs() uint64 {
+	if x != nil {
+		return x.CompletedUs
+	}
+	return 0
+}
+
+func (x *ScrubStatus) GetAgeMs() uint64 {
+	if x != nil {
+		return x.AgeMs
+	}
+	return 0
+}
+
+func (x *ScrubStatus) GetIntervalMs() uint64 {
+	if x != nil {
+		return x.IntervalMs
+	}
+	return 0
+}
+
+func (x *ScrubStatus) GetIsOverdue() bool {
+	if x != nil {
+		return x.IsOverdue
+	}
+	return false
+}
+
+func (x *ScrubStatus) GetBytesTotal() uint64 {
+	if x != nil {
+		return x.BytesTotal
+	}
+	return 0
+}
+
+func (x *ScrubStatus) GetBytesDone() uint64 {
+	if x != nil {
+		return x.BytesDone
+	}
+	return 0
+}
+
+func (x *ScrubStatus) GetDamageUs() uint64 {
+	if x != nil {
+		return x.DamageUs
+	}
+	return 0
+}
+
 type BackupAttempts struct {
 	state protoimpl.MessageState `protogen:"open.v1"`
 	// When the last successful and the last failed backup began, in microseconds since 1970 UTC. 0: there is none.
@@ -1119,7 +1227,7 @@ type BackupAttempts struct {
 
 func (x *BackupAttempts) Reset() {
 	*x = BackupAttempts{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1131,7 +1239,7 @@ func (x *BackupAttempts) String() string {
 func (*BackupAttempts) ProtoMessage() {}
 
 func (x *BackupAttempts) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[10]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1144,7 +1252,7 @@ func (x *BackupAttempts) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use BackupAttempts.ProtoReflect.Descriptor instead.
 func (*BackupAttempts) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{10}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{11}
 }
 
 func (x *BackupAttempts) GetSucceededUs() uint64 {
@@ -1182,7 +1290,7 @@ type OriginStatus struct {
 
 func (x *OriginStatus) Reset() {
 	*x = OriginStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1194,7 +1302,7 @@ func (x *OriginStatus) String() string {
 func (*OriginStatus) ProtoMessage() {}
 
 func (x *OriginStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[11]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1207,7 +1315,7 @@ func (x *OriginStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use OriginStatus.ProtoReflect.Descriptor instead.
 func (*OriginStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{11}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{12}
 }
 
 func (x *OriginStatus) GetFromClusterId() string {
@@ -1276,7 +1384,7 @@ type StandbyStatus struct {
 
 func (x *StandbyStatus) Reset() {
 	*x = StandbyStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1288,7 +1396,7 @@ func (x *StandbyStatus) String() string {
 func (*StandbyStatus) ProtoMessage() {}
 
 func (x *StandbyStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[12]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1301,7 +1409,7 @@ func (x *StandbyStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use StandbyStatus.ProtoReflect.Descriptor instead.
 func (*StandbyStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{12}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{13}
 }
 
 func (x *StandbyStatus) GetUrl() string {
@@ -1403,7 +1511,7 @@ type PromotionStatus struct {
 
 func (x *PromotionStatus) Reset() {
 	*x = PromotionStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1415,7 +1523,7 @@ func (x *PromotionStatus) String() string {
 func (*PromotionStatus) ProtoMessage() {}
 
 func (x *PromotionStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[13]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1428,7 +1536,7 @@ func (x *PromotionStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromotionStatus.ProtoReflect.Descriptor instead.
 func (*PromotionStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{13}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{14}
 }
 
 func (x *PromotionStatus) GetIsAnnounced() bool {
@@ -1476,7 +1584,7 @@ type ContinuousBackupStatus struct {
 
 func (x *ContinuousBackupStatus) Reset() {
 	*x = ContinuousBackupStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1488,7 +1596,7 @@ func (x *ContinuousBackupStatus) String() string {
 func (*ContinuousBackupStatus) ProtoMessage() {}
 
 func (x *ContinuousBackupStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[14]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1501,7 +1609,7 @@ func (x *ContinuousBackupStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ContinuousBackupStatus.ProtoReflect.Descriptor instead.
 func (*ContinuousBackupStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{14}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{15}
 }
 
 func (x *ContinuousBackupStatus) GetIntervalMs() uint64 {
@@ -1572,7 +1680,7 @@ type Stall struct {
 
 func (x *Stall) Reset() {
 	*x = Stall{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1584,7 +1692,7 @@ func (x *Stall) String() string {
 func (*Stall) ProtoMessage() {}
 
 func (x *Stall) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[15]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1597,7 +1705,7 @@ func (x *Stall) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Stall.ProtoReflect.Descriptor instead.
 func (*Stall) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{15}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{16}
 }
 
 func (x *Stall) GetCause() StallCause {
@@ -1624,7 +1732,7 @@ type ReportMajorityRequest struct {
 
 func (x *ReportMajorityRequest) Reset() {
 	*x = ReportMajorityRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1636,7 +1744,7 @@ func (x *ReportMajorityRequest) String() string {
 func (*ReportMajorityRequest) ProtoMessage() {}
 
 func (x *ReportMajorityRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[16]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1649,7 +1757,7 @@ func (x *ReportMajorityRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportMajorityRequest.ProtoReflect.Descriptor instead.
 func (*ReportMajorityRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{16}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{17}
 }
 
 func (x *ReportMajorityRequest) GetServes() bool {
@@ -1667,7 +1775,7 @@ type ReportMajorityResponse struct {
 
 func (x *ReportMajorityResponse) Reset() {
 	*x = ReportMajorityResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1679,7 +1787,7 @@ func (x *ReportMajorityResponse) String() string {
 func (*ReportMajorityResponse) ProtoMessage() {}
 
 func (x *ReportMajorityResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[17]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1692,7 +1800,7 @@ func (x *ReportMajorityResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReportMajorityResponse.ProtoReflect.Descriptor instead.
 func (*ReportMajorityResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{17}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{18}
 }
 
 // The security files that a node uses, and its clients without TLS or credentials.
@@ -1714,7 +1822,7 @@ type SecurityStatus struct {
 
 func (x *SecurityStatus) Reset() {
 	*x = SecurityStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1726,7 +1834,7 @@ func (x *SecurityStatus) String() string {
 func (*SecurityStatus) ProtoMessage() {}
 
 func (x *SecurityStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[18]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1739,7 +1847,7 @@ func (x *SecurityStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SecurityStatus.ProtoReflect.Descriptor instead.
 func (*SecurityStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{18}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{19}
 }
 
 func (x *SecurityStatus) GetDigest() string {
@@ -1790,7 +1898,7 @@ type AppendRoom struct {
 
 func (x *AppendRoom) Reset() {
 	*x = AppendRoom{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1802,7 +1910,7 @@ func (x *AppendRoom) String() string {
 func (*AppendRoom) ProtoMessage() {}
 
 func (x *AppendRoom) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[19]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1815,7 +1923,7 @@ func (x *AppendRoom) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AppendRoom.ProtoReflect.Descriptor instead.
 func (*AppendRoom) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{19}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{20}
 }
 
 func (x *AppendRoom) GetFull() string {
@@ -1854,7 +1962,7 @@ type FenceStatus struct {
 
 func (x *FenceStatus) Reset() {
 	*x = FenceStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1866,7 +1974,7 @@ func (x *FenceStatus) String() string {
 func (*FenceStatus) ProtoMessage() {}
 
 func (x *FenceStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[20]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1879,7 +1987,7 @@ func (x *FenceStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceStatus.ProtoReflect.Descriptor instead.
 func (*FenceStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{20}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{21}
 }
 
 func (x *FenceStatus) GetNonce() string {
@@ -1951,7 +2059,7 @@ type RecoveryStatus struct {
 
 func (x *RecoveryStatus) Reset() {
 	*x = RecoveryStatus{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -1963,7 +2071,7 @@ func (x *RecoveryStatus) String() string {
 func (*RecoveryStatus) ProtoMessage() {}
 
 func (x *RecoveryStatus) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[21]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -1976,7 +2084,7 @@ func (x *RecoveryStatus) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoveryStatus.ProtoReflect.Descriptor instead.
 func (*RecoveryStatus) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{21}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{22}
 }
 
 func (x *RecoveryStatus) GetNonce() string {
@@ -2036,7 +2144,7 @@ type Seal struct {
 
 func (x *Seal) Reset() {
 	*x = Seal{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2048,7 +2156,7 @@ func (x *Seal) String() string {
 func (*Seal) ProtoMessage() {}
 
 func (x *Seal) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[22]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2061,7 +2169,7 @@ func (x *Seal) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Seal.ProtoReflect.Descriptor instead.
 func (*Seal) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{22}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{23}
 }
 
 func (x *Seal) GetSeal() uint64 {
@@ -2093,7 +2201,7 @@ type DiscoverRequest struct {
 
 func (x *DiscoverRequest) Reset() {
 	*x = DiscoverRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2105,7 +2213,7 @@ func (x *DiscoverRequest) String() string {
 func (*DiscoverRequest) ProtoMessage() {}
 
 func (x *DiscoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[23]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2118,7 +2226,7 @@ func (x *DiscoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoverRequest.ProtoReflect.Descriptor instead.
 func (*DiscoverRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{23}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{24}
 }
 
 type DiscoverResponse struct {
@@ -2133,7 +2241,7 @@ type DiscoverResponse struct {
 
 func (x *DiscoverResponse) Reset() {
 	*x = DiscoverResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2145,7 +2253,7 @@ func (x *DiscoverResponse) String() string {
 func (*DiscoverResponse) ProtoMessage() {}
 
 func (x *DiscoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[24]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2158,7 +2266,7 @@ func (x *DiscoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DiscoverResponse.ProtoReflect.Descriptor instead.
 func (*DiscoverResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{24}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{25}
 }
 
 func (x *DiscoverResponse) GetMode() string {
@@ -2183,7 +2291,7 @@ type MembersRequest struct {
 
 func (x *MembersRequest) Reset() {
 	*x = MembersRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2195,7 +2303,7 @@ func (x *MembersRequest) String() string {
 func (*MembersRequest) ProtoMessage() {}
 
 func (x *MembersRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[25]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2208,7 +2316,7 @@ func (x *MembersRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersRequest.ProtoReflect.Descriptor instead.
 func (*MembersRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{25}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{26}
 }
 
 type Membership struct {
@@ -2226,7 +2334,7 @@ type Membership struct {
 
 func (x *Membership) Reset() {
 	*x = Membership{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2238,7 +2346,7 @@ func (x *Membership) String() string {
 func (*Membership) ProtoMessage() {}
 
 func (x *Membership) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[26]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2251,7 +2359,7 @@ func (x *Membership) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Membership.ProtoReflect.Descriptor instead.
 func (*Membership) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{26}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{27}
 }
 
 func (x *Membership) GetLogTerm() uint64 {
@@ -2305,7 +2413,7 @@ type Member struct {
 
 func (x *Member) Reset() {
 	*x = Member{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2317,7 +2425,7 @@ func (x *Member) String() string {
 func (*Member) ProtoMessage() {}
 
 func (x *Member) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[27]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2330,7 +2438,7 @@ func (x *Member) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use Member.ProtoReflect.Descriptor instead.
 func (*Member) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{27}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{28}
 }
 
 func (x *Member) GetNodeId() uint64 {
@@ -2422,7 +2530,7 @@ type MembersResponse struct {
 
 func (x *MembersResponse) Reset() {
 	*x = MembersResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2434,7 +2542,7 @@ func (x *MembersResponse) String() string {
 func (*MembersResponse) ProtoMessage() {}
 
 func (x *MembersResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[28]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2447,7 +2555,7 @@ func (x *MembersResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembersResponse.ProtoReflect.Descriptor instead.
 func (*MembersResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{28}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{29}
 }
 
 func (x *MembersResponse) GetMembership() *Membership {
@@ -2490,7 +2598,7 @@ type MembershipToken struct {
 
 func (x *MembershipToken) Reset() {
 	*x = MembershipToken{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2502,7 +2610,7 @@ func (x *MembershipToken) String() string {
 func (*MembershipToken) ProtoMessage() {}
 
 func (x *MembershipToken) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[29]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2515,7 +2623,7 @@ func (x *MembershipToken) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembershipToken.ProtoReflect.Descriptor instead.
 func (*MembershipToken) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{29}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{30}
 }
 
 func (x *MembershipToken) GetLogTerm() uint64 {
@@ -2551,7 +2659,7 @@ type AddLearnerRequest struct {
 
 func (x *AddLearnerRequest) Reset() {
 	*x = AddLearnerRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2563,7 +2671,7 @@ func (x *AddLearnerRequest) String() string {
 func (*AddLearnerRequest) ProtoMessage() {}
 
 func (x *AddLearnerRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[30]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2576,7 +2684,7 @@ func (x *AddLearnerRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use AddLearnerRequest.ProtoReflect.Descriptor instead.
 func (*AddLearnerRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{30}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{31}
 }
 
 func (x *AddLearnerRequest) GetNodeId() uint64 {
@@ -2645,7 +2753,7 @@ type PromoteRequest struct {
 
 func (x *PromoteRequest) Reset() {
 	*x = PromoteRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2657,7 +2765,7 @@ func (x *PromoteRequest) String() string {
 func (*PromoteRequest) ProtoMessage() {}
 
 func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[31]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2670,7 +2778,7 @@ func (x *PromoteRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use PromoteRequest.ProtoReflect.Descriptor instead.
 func (*PromoteRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{31}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{32}
 }
 
 func (x *PromoteRequest) GetNodeId() uint64 {
@@ -2697,7 +2805,7 @@ type RemoveRequest struct {
 
 func (x *RemoveRequest) Reset() {
 	*x = RemoveRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2709,7 +2817,7 @@ func (x *RemoveRequest) String() string {
 func (*RemoveRequest) ProtoMessage() {}
 
 func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[32]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2722,7 +2830,7 @@ func (x *RemoveRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RemoveRequest.ProtoReflect.Descriptor instead.
 func (*RemoveRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{32}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{33}
 }
 
 func (x *RemoveRequest) GetNodeId() uint64 {
@@ -2748,7 +2856,7 @@ type MembershipResponse struct {
 
 func (x *MembershipResponse) Reset() {
 	*x = MembershipResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2760,7 +2868,7 @@ func (x *MembershipResponse) String() string {
 func (*MembershipResponse) ProtoMessage() {}
 
 func (x *MembershipResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[33]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2773,7 +2881,7 @@ func (x *MembershipResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use MembershipResponse.ProtoReflect.Descriptor instead.
 func (*MembershipResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{33}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{34}
 }
 
 func (x *MembershipResponse) GetMembership() *Membership {
@@ -2793,7 +2901,7 @@ type TransferLeaderRequest struct {
 
 func (x *TransferLeaderRequest) Reset() {
 	*x = TransferLeaderRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2805,7 +2913,7 @@ func (x *TransferLeaderRequest) String() string {
 func (*TransferLeaderRequest) ProtoMessage() {}
 
 func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[34]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2818,7 +2926,7 @@ func (x *TransferLeaderRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderRequest.ProtoReflect.Descriptor instead.
 func (*TransferLeaderRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{34}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{35}
 }
 
 func (x *TransferLeaderRequest) GetToNodeId() uint64 {
@@ -2838,7 +2946,7 @@ type TransferLeaderResponse struct {
 
 func (x *TransferLeaderResponse) Reset() {
 	*x = TransferLeaderResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2850,7 +2958,7 @@ func (x *TransferLeaderResponse) String() string {
 func (*TransferLeaderResponse) ProtoMessage() {}
 
 func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[35]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2863,7 +2971,7 @@ func (x *TransferLeaderResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use TransferLeaderResponse.ProtoReflect.Descriptor instead.
 func (*TransferLeaderResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{35}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{36}
 }
 
 func (x *TransferLeaderResponse) GetLeaderId() uint64 {
@@ -2892,7 +3000,7 @@ type SetLogLevelRequest struct {
 
 func (x *SetLogLevelRequest) Reset() {
 	*x = SetLogLevelRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2904,7 +3012,7 @@ func (x *SetLogLevelRequest) String() string {
 func (*SetLogLevelRequest) ProtoMessage() {}
 
 func (x *SetLogLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[36]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2917,7 +3025,7 @@ func (x *SetLogLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelRequest.ProtoReflect.Descriptor instead.
 func (*SetLogLevelRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{36}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{37}
 }
 
 func (x *SetLogLevelRequest) GetLevel() string {
@@ -2944,7 +3052,7 @@ type SetLogLevelResponse struct {
 
 func (x *SetLogLevelResponse) Reset() {
 	*x = SetLogLevelResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2956,7 +3064,7 @@ func (x *SetLogLevelResponse) String() string {
 func (*SetLogLevelResponse) ProtoMessage() {}
 
 func (x *SetLogLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[37]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -2969,7 +3077,7 @@ func (x *SetLogLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetLogLevelResponse.ProtoReflect.Descriptor instead.
 func (*SetLogLevelResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{37}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{38}
 }
 
 func (x *SetLogLevelResponse) GetLevel() string {
@@ -2987,7 +3095,7 @@ type RaiseFeatureLevelRequest struct {
 
 func (x *RaiseFeatureLevelRequest) Reset() {
 	*x = RaiseFeatureLevelRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -2999,7 +3107,7 @@ func (x *RaiseFeatureLevelRequest) String() string {
 func (*RaiseFeatureLevelRequest) ProtoMessage() {}
 
 func (x *RaiseFeatureLevelRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[38]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3012,7 +3120,7 @@ func (x *RaiseFeatureLevelRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevelRequest.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevelRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{38}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{39}
 }
 
 type RaiseFeatureLevelResponse struct {
@@ -3025,7 +3133,7 @@ type RaiseFeatureLevelResponse struct {
 
 func (x *RaiseFeatureLevelResponse) Reset() {
 	*x = RaiseFeatureLevelResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3037,7 +3145,7 @@ func (x *RaiseFeatureLevelResponse) String() string {
 func (*RaiseFeatureLevelResponse) ProtoMessage() {}
 
 func (x *RaiseFeatureLevelResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[39]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3050,7 +3158,7 @@ func (x *RaiseFeatureLevelResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RaiseFeatureLevelResponse.ProtoReflect.Descriptor instead.
 func (*RaiseFeatureLevelResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{39}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{40}
 }
 
 func (x *RaiseFeatureLevelResponse) GetFeatureLevel() uint32 {
@@ -3071,7 +3179,7 @@ type CheckpointRequest struct {
 
 func (x *CheckpointRequest) Reset() {
 	*x = CheckpointRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3083,7 +3191,7 @@ func (x *CheckpointRequest) String() string {
 func (*CheckpointRequest) ProtoMessage() {}
 
 func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[40]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3096,7 +3204,7 @@ func (x *CheckpointRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointRequest.ProtoReflect.Descriptor instead.
 func (*CheckpointRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{40}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{41}
 }
 
 func (x *CheckpointRequest) GetWait() bool {
@@ -3118,7 +3226,7 @@ type CheckpointResponse struct {
 
 func (x *CheckpointResponse) Reset() {
 	*x = CheckpointResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3130,7 +3238,7 @@ func (x *CheckpointResponse) String() string {
 func (*CheckpointResponse) ProtoMessage() {}
 
 func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[41]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3143,7 +3251,7 @@ func (x *CheckpointResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use CheckpointResponse.ProtoReflect.Descriptor instead.
 func (*CheckpointResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{41}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{42}
 }
 
 func (x *CheckpointResponse) GetSeal() uint64 {
@@ -3176,7 +3284,7 @@ type FenceRequest struct {
 
 func (x *FenceRequest) Reset() {
 	*x = FenceRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3188,7 +3296,7 @@ func (x *FenceRequest) String() string {
 func (*FenceRequest) ProtoMessage() {}
 
 func (x *FenceRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[42]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3201,7 +3309,7 @@ func (x *FenceRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceRequest.ProtoReflect.Descriptor instead.
 func (*FenceRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{42}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{43}
 }
 
 func (x *FenceRequest) GetVolumeId() string {
@@ -3240,7 +3348,7 @@ type FenceResponse struct {
 
 func (x *FenceResponse) Reset() {
 	*x = FenceResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3252,7 +3360,7 @@ func (x *FenceResponse) String() string {
 func (*FenceResponse) ProtoMessage() {}
 
 func (x *FenceResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[43]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3265,7 +3373,7 @@ func (x *FenceResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use FenceResponse.ProtoReflect.Descriptor instead.
 func (*FenceResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{43}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{44}
 }
 
 type RecoverRequest struct {
@@ -3283,7 +3391,7 @@ type RecoverRequest struct {
 
 func (x *RecoverRequest) Reset() {
 	*x = RecoverRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3295,7 +3403,7 @@ func (x *RecoverRequest) String() string {
 func (*RecoverRequest) ProtoMessage() {}
 
 func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[44]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3308,7 +3416,7 @@ func (x *RecoverRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverRequest.ProtoReflect.Descriptor instead.
 func (*RecoverRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{44}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{45}
 }
 
 func (x *RecoverRequest) GetVolumeId() string {
@@ -3349,7 +3457,7 @@ type RecoverResponse struct {
 
 func (x *RecoverResponse) Reset() {
 	*x = RecoverResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3361,7 +3469,7 @@ func (x *RecoverResponse) String() string {
 func (*RecoverResponse) ProtoMessage() {}
 
 func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[45]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3374,7 +3482,7 @@ func (x *RecoverResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use RecoverResponse.ProtoReflect.Descriptor instead.
 func (*RecoverResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{45}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{46}
 }
 
 func (x *RecoverResponse) GetEpoch() uint64 {
@@ -3396,7 +3504,7 @@ type SetAsideRequest struct {
 
 func (x *SetAsideRequest) Reset() {
 	*x = SetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3408,7 +3516,7 @@ func (x *SetAsideRequest) String() string {
 func (*SetAsideRequest) ProtoMessage() {}
 
 func (x *SetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[46]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3421,7 +3529,7 @@ func (x *SetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideRequest.ProtoReflect.Descriptor instead.
 func (*SetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{46}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{47}
 }
 
 func (x *SetAsideRequest) GetVolumeId() string {
@@ -3448,7 +3556,7 @@ type SetAsideResponse struct {
 
 func (x *SetAsideResponse) Reset() {
 	*x = SetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3460,7 +3568,7 @@ func (x *SetAsideResponse) String() string {
 func (*SetAsideResponse) ProtoMessage() {}
 
 func (x *SetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[47]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3473,7 +3581,7 @@ func (x *SetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideResponse.ProtoReflect.Descriptor instead.
 func (*SetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{47}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{48}
 }
 
 func (x *SetAsideResponse) GetFolder() string {
@@ -3495,7 +3603,7 @@ type ReadFencedRequest struct {
 
 func (x *ReadFencedRequest) Reset() {
 	*x = ReadFencedRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3507,7 +3615,7 @@ func (x *ReadFencedRequest) String() string {
 func (*ReadFencedRequest) ProtoMessage() {}
 
 func (x *ReadFencedRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[48]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3520,7 +3628,7 @@ func (x *ReadFencedRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFencedRequest.ProtoReflect.Descriptor instead.
 func (*ReadFencedRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{48}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{49}
 }
 
 func (x *ReadFencedRequest) GetVolumeId() string {
@@ -3549,7 +3657,7 @@ type ReadFencedResponse struct {
 
 func (x *ReadFencedResponse) Reset() {
 	*x = ReadFencedResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3561,7 +3669,7 @@ func (x *ReadFencedResponse) String() string {
 func (*ReadFencedResponse) ProtoMessage() {}
 
 func (x *ReadFencedResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[49]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3574,7 +3682,7 @@ func (x *ReadFencedResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ReadFencedResponse.ProtoReflect.Descriptor instead.
 func (*ReadFencedResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{49}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{50}
 }
 
 func (x *ReadFencedResponse) GetEvents() []*Event {
@@ -3599,7 +3707,7 @@ type ListSetAsideRequest struct {
 
 func (x *ListSetAsideRequest) Reset() {
 	*x = ListSetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3611,7 +3719,7 @@ func (x *ListSetAsideRequest) String() string {
 func (*ListSetAsideRequest) ProtoMessage() {}
 
 func (x *ListSetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[50]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3624,7 +3732,7 @@ func (x *ListSetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSetAsideRequest.ProtoReflect.Descriptor instead.
 func (*ListSetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{50}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{51}
 }
 
 type ListSetAsideResponse struct {
@@ -3638,7 +3746,7 @@ type ListSetAsideResponse struct {
 
 func (x *ListSetAsideResponse) Reset() {
 	*x = ListSetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3650,7 +3758,7 @@ func (x *ListSetAsideResponse) String() string {
 func (*ListSetAsideResponse) ProtoMessage() {}
 
 func (x *ListSetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[51]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3663,7 +3771,7 @@ func (x *ListSetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use ListSetAsideResponse.ProtoReflect.Descriptor instead.
 func (*ListSetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{51}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{52}
 }
 
 func (x *ListSetAsideResponse) GetVolumeId() string {
@@ -3691,7 +3799,7 @@ type SetAsideFolder struct {
 
 func (x *SetAsideFolder) Reset() {
 	*x = SetAsideFolder{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[53]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3703,7 +3811,7 @@ func (x *SetAsideFolder) String() string {
 func (*SetAsideFolder) ProtoMessage() {}
 
 func (x *SetAsideFolder) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[52]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[53]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3716,7 +3824,7 @@ func (x *SetAsideFolder) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use SetAsideFolder.ProtoReflect.Descriptor instead.
 func (*SetAsideFolder) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{52}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{53}
 }
 
 func (x *SetAsideFolder) GetName() string {
@@ -3744,7 +3852,7 @@ type DeleteSetAsideRequest struct {
 
 func (x *DeleteSetAsideRequest) Reset() {
 	*x = DeleteSetAsideRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[53]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[54]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3756,7 +3864,7 @@ func (x *DeleteSetAsideRequest) String() string {
 func (*DeleteSetAsideRequest) ProtoMessage() {}
 
 func (x *DeleteSetAsideRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[53]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[54]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3769,7 +3877,7 @@ func (x *DeleteSetAsideRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSetAsideRequest.ProtoReflect.Descriptor instead.
 func (*DeleteSetAsideRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{53}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{54}
 }
 
 func (x *DeleteSetAsideRequest) GetVolumeId() string {
@@ -3796,7 +3904,7 @@ type DeleteSetAsideResponse struct {
 
 func (x *DeleteSetAsideResponse) Reset() {
 	*x = DeleteSetAsideResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[54]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[55]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3808,7 +3916,7 @@ func (x *DeleteSetAsideResponse) String() string {
 func (*DeleteSetAsideResponse) ProtoMessage() {}
 
 func (x *DeleteSetAsideResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[54]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[55]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3821,7 +3929,7 @@ func (x *DeleteSetAsideResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use DeleteSetAsideResponse.ProtoReflect.Descriptor instead.
 func (*DeleteSetAsideResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{54}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{55}
 }
 
 func (x *DeleteSetAsideResponse) GetBytes() uint64 {
@@ -3845,7 +3953,7 @@ type HoldsRequest struct {
 
 func (x *HoldsRequest) Reset() {
 	*x = HoldsRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[55]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[56]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3857,7 +3965,7 @@ func (x *HoldsRequest) String() string {
 func (*HoldsRequest) ProtoMessage() {}
 
 func (x *HoldsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[55]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[56]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3870,7 +3978,7 @@ func (x *HoldsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldsRequest.ProtoReflect.Descriptor instead.
 func (*HoldsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{55}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{56}
 }
 
 func (x *HoldsRequest) GetClusterId() string {
@@ -3911,7 +4019,7 @@ type HoldsResponse struct {
 
 func (x *HoldsResponse) Reset() {
 	*x = HoldsResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[56]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[57]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3923,7 +4031,7 @@ func (x *HoldsResponse) String() string {
 func (*HoldsResponse) ProtoMessage() {}
 
 func (x *HoldsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[56]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[57]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3936,7 +4044,7 @@ func (x *HoldsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldsResponse.ProtoReflect.Descriptor instead.
 func (*HoldsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{56}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{57}
 }
 
 func (x *HoldsResponse) GetHolds() bool {
@@ -3954,7 +4062,7 @@ type HoldingsRequest struct {
 
 func (x *HoldingsRequest) Reset() {
 	*x = HoldingsRequest{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[57]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[58]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -3966,7 +4074,7 @@ func (x *HoldingsRequest) String() string {
 func (*HoldingsRequest) ProtoMessage() {}
 
 func (x *HoldingsRequest) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[57]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[58]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -3979,7 +4087,7 @@ func (x *HoldingsRequest) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldingsRequest.ProtoReflect.Descriptor instead.
 func (*HoldingsRequest) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{57}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{58}
 }
 
 type HoldingsResponse struct {
@@ -3996,7 +4104,7 @@ type HoldingsResponse struct {
 
 func (x *HoldingsResponse) Reset() {
 	*x = HoldingsResponse{}
-	mi := &file_reckon_v1_cluster_proto_msgTypes[58]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[59]
 	ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 	ms.StoreMessageInfo(mi)
 }
@@ -4008,7 +4116,7 @@ func (x *HoldingsResponse) String() string {
 func (*HoldingsResponse) ProtoMessage() {}
 
 func (x *HoldingsResponse) ProtoReflect() protoreflect.Message {
-	mi := &file_reckon_v1_cluster_proto_msgTypes[58]
+	mi := &file_reckon_v1_cluster_proto_msgTypes[59]
 	if x != nil {
 		ms := protoimpl.X.MessageStateOf(protoimpl.Pointer(x))
 		if ms.LoadMessageInfo() == nil {
@@ -4021,7 +4129,7 @@ func (x *HoldingsResponse) ProtoReflect() protoreflect.Message {
 
 // Deprecated: Use HoldingsResponse.ProtoReflect.Descriptor instead.
 func (*HoldingsResponse) Descriptor() ([]byte, []int) {
-	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{58}
+	return file_reckon_v1_cluster_proto_rawDescGZIP(), []int{59}
 }
 
 func (x *HoldingsResponse) GetLastLogTerm() uint64 {
@@ -4086,7 +4194,7 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\x16AllocateNodeIdResponse\x12\x17\n" +
 	"\anode_id\x18\x01 \x01(\x04R\x06nodeId\x12\x14\n" +
 	"\x05epoch\x18\x02 \x01(\x04R\x05epoch\"\x0f\n" +
-	"\rStatusRequest\"\xd2\x0f\n" +
+	"\rStatusRequest\"\x8f\x10\n" +
 	"\x0eStatusResponse\x12\x1b\n" +
 	"\tvolume_id\x18\x01 \x01(\tR\bvolumeId\x12\x17\n" +
 	"\anode_id\x18\x02 \x01(\x04R\x06nodeId\x12\x1d\n" +
@@ -4140,7 +4248,8 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\abackups\x18/ \x01(\v2\x19.reckon.v1.BackupAttemptsH\bR\abackups\x88\x01\x01\x129\n" +
 	"\ffolder_state\x180 \x01(\x0e2\x16.reckon.v1.FolderStateR\vfolderState\x12\x1c\n" +
 	"\tsuccessor\x181 \x01(\tR\tsuccessor\x12%\n" +
-	"\x0ecannot_forward\x182 \x01(\bR\rcannotForward\x1a8\n" +
+	"\x0ecannot_forward\x182 \x01(\bR\rcannotForward\x121\n" +
+	"\x05scrub\x183 \x01(\v2\x16.reckon.v1.ScrubStatusH\tR\x05scrub\x88\x01\x01\x1a8\n" +
 	"\n" +
 	"BytesEntry\x12\x10\n" +
 	"\x03key\x18\x01 \x01(\tR\x03key\x12\x14\n" +
@@ -4155,7 +4264,20 @@ const file_reckon_v1_cluster_proto_rawDesc = "" +
 	"\b_standbyB\t\n" +
 	"\a_originB\n" +
 	"\n" +
-	"\b_backups\"f\n" +
+	"\b_backupsB\b\n" +
+	"\x06_scrub\"\xe4\x01\n" +
+	"\vScrubStatus\x12!\n" +
+	"\fcompleted_us\x18\x01 \x01(\x04R\vcompletedUs\x12\x15\n" +
+	"\x06age_ms\x18\x02 \x01(\x04R\x05ageMs\x12\x1f\n" +
+	"\vinterval_ms\x18\x03 \x01(\x04R\n" +
+	"intervalMs\x12\x1d\n" +
+	"\n" +
+	"is_overdue\x18\x04 \x01(\bR\tisOverdue\x12\x1f\n" +
+	"\vbytes_total\x18\x05 \x01(\x04R\n" +
+	"bytesTotal\x12\x1d\n" +
+	"\n" +
+	"bytes_done\x18\x06 \x01(\x04R\tbytesDone\x12\x1b\n" +
+	"\tdamage_us\x18\a \x01(\x04R\bdamageUs\"f\n" +
 	"\x0eBackupAttempts\x12!\n" +
 	"\fsucceeded_us\x18\x01 \x01(\x04R\vsucceededUs\x12\x1b\n" +
 	"\tfailed_us\x18\x02 \x01(\x04R\bfailedUs\x12\x14\n" +
@@ -4431,7 +4553,7 @@ func file_reckon_v1_cluster_proto_rawDescGZIP() []byte {
 }
 
 var file_reckon_v1_cluster_proto_enumTypes = make([]protoimpl.EnumInfo, 3)
-var file_reckon_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 60)
+var file_reckon_v1_cluster_proto_msgTypes = make([]protoimpl.MessageInfo, 61)
 var file_reckon_v1_cluster_proto_goTypes = []any{
 	(Role)(0),                         // 0: reckon.v1.Role
 	(FolderState)(0),                  // 1: reckon.v1.FolderState
@@ -4446,142 +4568,144 @@ var file_reckon_v1_cluster_proto_goTypes = []any{
 	(*AllocateNodeIdResponse)(nil),    // 10: reckon.v1.AllocateNodeIdResponse
 	(*StatusRequest)(nil),             // 11: reckon.v1.StatusRequest
 	(*StatusResponse)(nil),            // 12: reckon.v1.StatusResponse
-	(*BackupAttempts)(nil),            // 13: reckon.v1.BackupAttempts
-	(*OriginStatus)(nil),              // 14: reckon.v1.OriginStatus
-	(*StandbyStatus)(nil),             // 15: reckon.v1.StandbyStatus
-	(*PromotionStatus)(nil),           // 16: reckon.v1.PromotionStatus
-	(*ContinuousBackupStatus)(nil),    // 17: reckon.v1.ContinuousBackupStatus
-	(*Stall)(nil),                     // 18: reckon.v1.Stall
-	(*ReportMajorityRequest)(nil),     // 19: reckon.v1.ReportMajorityRequest
-	(*ReportMajorityResponse)(nil),    // 20: reckon.v1.ReportMajorityResponse
-	(*SecurityStatus)(nil),            // 21: reckon.v1.SecurityStatus
-	(*AppendRoom)(nil),                // 22: reckon.v1.AppendRoom
-	(*FenceStatus)(nil),               // 23: reckon.v1.FenceStatus
-	(*RecoveryStatus)(nil),            // 24: reckon.v1.RecoveryStatus
-	(*Seal)(nil),                      // 25: reckon.v1.Seal
-	(*DiscoverRequest)(nil),           // 26: reckon.v1.DiscoverRequest
-	(*DiscoverResponse)(nil),          // 27: reckon.v1.DiscoverResponse
-	(*MembersRequest)(nil),            // 28: reckon.v1.MembersRequest
-	(*Membership)(nil),                // 29: reckon.v1.Membership
-	(*Member)(nil),                    // 30: reckon.v1.Member
-	(*MembersResponse)(nil),           // 31: reckon.v1.MembersResponse
-	(*MembershipToken)(nil),           // 32: reckon.v1.MembershipToken
-	(*AddLearnerRequest)(nil),         // 33: reckon.v1.AddLearnerRequest
-	(*PromoteRequest)(nil),            // 34: reckon.v1.PromoteRequest
-	(*RemoveRequest)(nil),             // 35: reckon.v1.RemoveRequest
-	(*MembershipResponse)(nil),        // 36: reckon.v1.MembershipResponse
-	(*TransferLeaderRequest)(nil),     // 37: reckon.v1.TransferLeaderRequest
-	(*TransferLeaderResponse)(nil),    // 38: reckon.v1.TransferLeaderResponse
-	(*SetLogLevelRequest)(nil),        // 39: reckon.v1.SetLogLevelRequest
-	(*SetLogLevelResponse)(nil),       // 40: reckon.v1.SetLogLevelResponse
-	(*RaiseFeatureLevelRequest)(nil),  // 41: reckon.v1.RaiseFeatureLevelRequest
-	(*RaiseFeatureLevelResponse)(nil), // 42: reckon.v1.RaiseFeatureLevelResponse
-	(*CheckpointRequest)(nil),         // 43: reckon.v1.CheckpointRequest
-	(*CheckpointResponse)(nil),        // 44: reckon.v1.CheckpointResponse
-	(*FenceRequest)(nil),              // 45: reckon.v1.FenceRequest
-	(*FenceResponse)(nil),             // 46: reckon.v1.FenceResponse
-	(*RecoverRequest)(nil),            // 47: reckon.v1.RecoverRequest
-	(*RecoverResponse)(nil),           // 48: reckon.v1.RecoverResponse
-	(*SetAsideRequest)(nil),           // 49: reckon.v1.SetAsideRequest
-	(*SetAsideResponse)(nil),          // 50: reckon.v1.SetAsideResponse
-	(*ReadFencedRequest)(nil),         // 51: reckon.v1.ReadFencedRequest
-	(*ReadFencedResponse)(nil),        // 52: reckon.v1.ReadFencedResponse
-	(*ListSetAsideRequest)(nil),       // 53: reckon.v1.ListSetAsideRequest
-	(*ListSetAsideResponse)(nil),      // 54: reckon.v1.ListSetAsideResponse
-	(*SetAsideFolder)(nil),            // 55: reckon.v1.SetAsideFolder
-	(*DeleteSetAsideRequest)(nil),     // 56: reckon.v1.DeleteSetAsideRequest
-	(*DeleteSetAsideResponse)(nil),    // 57: reckon.v1.DeleteSetAsideResponse
-	(*HoldsRequest)(nil),              // 58: reckon.v1.HoldsRequest
-	(*HoldsResponse)(nil),             // 59: reckon.v1.HoldsResponse
-	(*HoldingsRequest)(nil),           // 60: reckon.v1.HoldingsRequest
-	(*HoldingsResponse)(nil),          // 61: reckon.v1.HoldingsResponse
-	nil,                               // 62: reckon.v1.StatusResponse.BytesEntry
-	(*Event)(nil),                     // 63: reckon.v1.Event
-	(*MemoryStatsRequest)(nil),        // 64: reckon.v1.MemoryStatsRequest
-	(*CheckMemoryRequest)(nil),        // 65: reckon.v1.CheckMemoryRequest
-	(*MemoryStatsResponse)(nil),       // 66: reckon.v1.MemoryStatsResponse
-	(*CheckMemoryResponse)(nil),       // 67: reckon.v1.CheckMemoryResponse
+	(*ScrubStatus)(nil),               // 13: reckon.v1.ScrubStatus
+	(*BackupAttempts)(nil),            // 14: reckon.v1.BackupAttempts
+	(*OriginStatus)(nil),              // 15: reckon.v1.OriginStatus
+	(*StandbyStatus)(nil),             // 16: reckon.v1.StandbyStatus
+	(*PromotionStatus)(nil),           // 17: reckon.v1.PromotionStatus
+	(*ContinuousBackupStatus)(nil),    // 18: reckon.v1.ContinuousBackupStatus
+	(*Stall)(nil),                     // 19: reckon.v1.Stall
+	(*ReportMajorityRequest)(nil),     // 20: reckon.v1.ReportMajorityRequest
+	(*ReportMajorityResponse)(nil),    // 21: reckon.v1.ReportMajorityResponse
+	(*SecurityStatus)(nil),            // 22: reckon.v1.SecurityStatus
+	(*AppendRoom)(nil),                // 23: reckon.v1.AppendRoom
+	(*FenceStatus)(nil),               // 24: reckon.v1.FenceStatus
+	(*RecoveryStatus)(nil),            // 25: reckon.v1.RecoveryStatus
+	(*Seal)(nil),                      // 26: reckon.v1.Seal
+	(*DiscoverRequest)(nil),           // 27: reckon.v1.DiscoverRequest
+	(*DiscoverResponse)(nil),          // 28: reckon.v1.DiscoverResponse
+	(*MembersRequest)(nil),            // 29: reckon.v1.MembersRequest
+	(*Membership)(nil),                // 30: reckon.v1.Membership
+	(*Member)(nil),                    // 31: reckon.v1.Member
+	(*MembersResponse)(nil),           // 32: reckon.v1.MembersResponse
+	(*MembershipToken)(nil),           // 33: reckon.v1.MembershipToken
+	(*AddLearnerRequest)(nil),         // 34: reckon.v1.AddLearnerRequest
+	(*PromoteRequest)(nil),            // 35: reckon.v1.PromoteRequest
+	(*RemoveRequest)(nil),             // 36: reckon.v1.RemoveRequest
+	(*MembershipResponse)(nil),        // 37: reckon.v1.MembershipResponse
+	(*TransferLeaderRequest)(nil),     // 38: reckon.v1.TransferLeaderRequest
+	(*TransferLeaderResponse)(nil),    // 39: reckon.v1.TransferLeaderResponse
+	(*SetLogLevelRequest)(nil),        // 40: reckon.v1.SetLogLevelRequest
+	(*SetLogLevelResponse)(nil),       // 41: reckon.v1.SetLogLevelResponse
+	(*RaiseFeatureLevelRequest)(nil),  // 42: reckon.v1.RaiseFeatureLevelRequest
+	(*RaiseFeatureLevelResponse)(nil), // 43: reckon.v1.RaiseFeatureLevelResponse
+	(*CheckpointRequest)(nil),         // 44: reckon.v1.CheckpointRequest
+	(*CheckpointResponse)(nil),        // 45: reckon.v1.CheckpointResponse
+	(*FenceRequest)(nil),              // 46: reckon.v1.FenceRequest
+	(*FenceResponse)(nil),             // 47: reckon.v1.FenceResponse
+	(*RecoverRequest)(nil),            // 48: reckon.v1.RecoverRequest
+	(*RecoverResponse)(nil),           // 49: reckon.v1.RecoverResponse
+	(*SetAsideRequest)(nil),           // 50: reckon.v1.SetAsideRequest
+	(*SetAsideResponse)(nil),          // 51: reckon.v1.SetAsideResponse
+	(*ReadFencedRequest)(nil),         // 52: reckon.v1.ReadFencedRequest
+	(*ReadFencedResponse)(nil),        // 53: reckon.v1.ReadFencedResponse
+	(*ListSetAsideRequest)(nil),       // 54: reckon.v1.ListSetAsideRequest
+	(*ListSetAsideResponse)(nil),      // 55: reckon.v1.ListSetAsideResponse
+	(*SetAsideFolder)(nil),            // 56: reckon.v1.SetAsideFolder
+	(*DeleteSetAsideRequest)(nil),     // 57: reckon.v1.DeleteSetAsideRequest
+	(*DeleteSetAsideResponse)(nil),    // 58: reckon.v1.DeleteSetAsideResponse
+	(*HoldsRequest)(nil),              // 59: reckon.v1.HoldsRequest
+	(*HoldsResponse)(nil),             // 60: reckon.v1.HoldsResponse
+	(*HoldingsRequest)(nil),           // 61: reckon.v1.HoldingsRequest
+	(*HoldingsResponse)(nil),          // 62: reckon.v1.HoldingsResponse
+	nil,                               // 63: reckon.v1.StatusResponse.BytesEntry
+	(*Event)(nil),                     // 64: reckon.v1.Event
+	(*MemoryStatsRequest)(nil),        // 65: reckon.v1.MemoryStatsRequest
+	(*CheckMemoryRequest)(nil),        // 66: reckon.v1.CheckMemoryRequest
+	(*MemoryStatsResponse)(nil),       // 67: reckon.v1.MemoryStatsResponse
+	(*CheckMemoryResponse)(nil),       // 68: reckon.v1.CheckMemoryResponse
 }
 var file_reckon_v1_cluster_proto_depIdxs = []int32{
 	0,  // 0: reckon.v1.StatusResponse.role:type_name -> reckon.v1.Role
-	29, // 1: reckon.v1.StatusResponse.membership:type_name -> reckon.v1.Membership
-	62, // 2: reckon.v1.StatusResponse.bytes:type_name -> reckon.v1.StatusResponse.BytesEntry
-	25, // 3: reckon.v1.StatusResponse.seals:type_name -> reckon.v1.Seal
-	23, // 4: reckon.v1.StatusResponse.fence:type_name -> reckon.v1.FenceStatus
-	24, // 5: reckon.v1.StatusResponse.recovery:type_name -> reckon.v1.RecoveryStatus
-	22, // 6: reckon.v1.StatusResponse.append_room:type_name -> reckon.v1.AppendRoom
-	21, // 7: reckon.v1.StatusResponse.security:type_name -> reckon.v1.SecurityStatus
-	18, // 8: reckon.v1.StatusResponse.stall:type_name -> reckon.v1.Stall
-	17, // 9: reckon.v1.StatusResponse.continuous_backup:type_name -> reckon.v1.ContinuousBackupStatus
-	15, // 10: reckon.v1.StatusResponse.standby:type_name -> reckon.v1.StandbyStatus
-	14, // 11: reckon.v1.StatusResponse.origin:type_name -> reckon.v1.OriginStatus
-	13, // 12: reckon.v1.StatusResponse.backups:type_name -> reckon.v1.BackupAttempts
+	30, // 1: reckon.v1.StatusResponse.membership:type_name -> reckon.v1.Membership
+	63, // 2: reckon.v1.StatusResponse.bytes:type_name -> reckon.v1.StatusResponse.BytesEntry
+	26, // 3: reckon.v1.StatusResponse.seals:type_name -> reckon.v1.Seal
+	24, // 4: reckon.v1.StatusResponse.fence:type_name -> reckon.v1.FenceStatus
+	25, // 5: reckon.v1.StatusResponse.recovery:type_name -> reckon.v1.RecoveryStatus
+	23, // 6: reckon.v1.StatusResponse.append_room:type_name -> reckon.v1.AppendRoom
+	22, // 7: reckon.v1.StatusResponse.security:type_name -> reckon.v1.SecurityStatus
+	19, // 8: reckon.v1.StatusResponse.stall:type_name -> reckon.v1.Stall
+	18, // 9: reckon.v1.StatusResponse.continuous_backup:type_name -> reckon.v1.ContinuousBackupStatus
+	16, // 10: reckon.v1.StatusResponse.standby:type_name -> reckon.v1.StandbyStatus
+	15, // 11: reckon.v1.StatusResponse.origin:type_name -> reckon.v1.OriginStatus
+	14, // 12: reckon.v1.StatusResponse.backups:type_name -> reckon.v1.BackupAttempts
 	1,  // 13: reckon.v1.StatusResponse.folder_state:type_name -> reckon.v1.FolderState
-	16, // 14: reckon.v1.StandbyStatus.promotion:type_name -> reckon.v1.PromotionStatus
-	2,  // 15: reckon.v1.Stall.cause:type_name -> reckon.v1.StallCause
-	30, // 16: reckon.v1.Membership.members:type_name -> reckon.v1.Member
-	29, // 17: reckon.v1.MembersResponse.membership:type_name -> reckon.v1.Membership
-	32, // 18: reckon.v1.AddLearnerRequest.seen:type_name -> reckon.v1.MembershipToken
-	32, // 19: reckon.v1.PromoteRequest.seen:type_name -> reckon.v1.MembershipToken
-	32, // 20: reckon.v1.RemoveRequest.seen:type_name -> reckon.v1.MembershipToken
-	29, // 21: reckon.v1.MembershipResponse.membership:type_name -> reckon.v1.Membership
-	63, // 22: reckon.v1.ReadFencedResponse.events:type_name -> reckon.v1.Event
-	55, // 23: reckon.v1.ListSetAsideResponse.folders:type_name -> reckon.v1.SetAsideFolder
-	3,  // 24: reckon.v1.Cluster.Initialise:input_type -> reckon.v1.InitialiseRequest
-	5,  // 25: reckon.v1.Cluster.Activate:input_type -> reckon.v1.ActivateRequest
-	7,  // 26: reckon.v1.Cluster.Join:input_type -> reckon.v1.JoinRequest
-	9,  // 27: reckon.v1.Cluster.AllocateNodeId:input_type -> reckon.v1.AllocateNodeIdRequest
-	11, // 28: reckon.v1.Cluster.Status:input_type -> reckon.v1.StatusRequest
-	19, // 29: reckon.v1.Cluster.ReportMajority:input_type -> reckon.v1.ReportMajorityRequest
-	26, // 30: reckon.v1.Cluster.Discover:input_type -> reckon.v1.DiscoverRequest
-	64, // 31: reckon.v1.Cluster.MemoryStats:input_type -> reckon.v1.MemoryStatsRequest
-	65, // 32: reckon.v1.Cluster.CheckMemory:input_type -> reckon.v1.CheckMemoryRequest
-	39, // 33: reckon.v1.Cluster.SetLogLevel:input_type -> reckon.v1.SetLogLevelRequest
-	28, // 34: reckon.v1.Cluster.Members:input_type -> reckon.v1.MembersRequest
-	33, // 35: reckon.v1.Cluster.AddLearner:input_type -> reckon.v1.AddLearnerRequest
-	34, // 36: reckon.v1.Cluster.Promote:input_type -> reckon.v1.PromoteRequest
-	35, // 37: reckon.v1.Cluster.Remove:input_type -> reckon.v1.RemoveRequest
-	37, // 38: reckon.v1.Cluster.TransferLeader:input_type -> reckon.v1.TransferLeaderRequest
-	41, // 39: reckon.v1.Cluster.RaiseFeatureLevel:input_type -> reckon.v1.RaiseFeatureLevelRequest
-	43, // 40: reckon.v1.Cluster.Checkpoint:input_type -> reckon.v1.CheckpointRequest
-	45, // 41: reckon.v1.Cluster.Fence:input_type -> reckon.v1.FenceRequest
-	47, // 42: reckon.v1.Cluster.Recover:input_type -> reckon.v1.RecoverRequest
-	51, // 43: reckon.v1.Cluster.ReadFenced:input_type -> reckon.v1.ReadFencedRequest
-	49, // 44: reckon.v1.Cluster.SetAside:input_type -> reckon.v1.SetAsideRequest
-	53, // 45: reckon.v1.Cluster.ListSetAside:input_type -> reckon.v1.ListSetAsideRequest
-	56, // 46: reckon.v1.Cluster.DeleteSetAside:input_type -> reckon.v1.DeleteSetAsideRequest
-	58, // 47: reckon.v1.Cluster.Holds:input_type -> reckon.v1.HoldsRequest
-	60, // 48: reckon.v1.Cluster.Holdings:input_type -> reckon.v1.HoldingsRequest
-	4,  // 49: reckon.v1.Cluster.Initialise:output_type -> reckon.v1.InitialiseResponse
-	6,  // 50: reckon.v1.Cluster.Activate:output_type -> reckon.v1.ActivateResponse
-	8,  // 51: reckon.v1.Cluster.Join:output_type -> reckon.v1.JoinResponse
-	10, // 52: reckon.v1.Cluster.AllocateNodeId:output_type -> reckon.v1.AllocateNodeIdResponse
-	12, // 53: reckon.v1.Cluster.Status:output_type -> reckon.v1.StatusResponse
-	20, // 54: reckon.v1.Cluster.ReportMajority:output_type -> reckon.v1.ReportMajorityResponse
-	27, // 55: reckon.v1.Cluster.Discover:output_type -> reckon.v1.DiscoverResponse
-	66, // 56: reckon.v1.Cluster.MemoryStats:output_type -> reckon.v1.MemoryStatsResponse
-	67, // 57: reckon.v1.Cluster.CheckMemory:output_type -> reckon.v1.CheckMemoryResponse
-	40, // 58: reckon.v1.Cluster.SetLogLevel:output_type -> reckon.v1.SetLogLevelResponse
-	31, // 59: reckon.v1.Cluster.Members:output_type -> reckon.v1.MembersResponse
-	36, // 60: reckon.v1.Cluster.AddLearner:output_type -> reckon.v1.MembershipResponse
-	36, // 61: reckon.v1.Cluster.Promote:output_type -> reckon.v1.MembershipResponse
-	36, // 62: reckon.v1.Cluster.Remove:output_type -> reckon.v1.MembershipResponse
-	38, // 63: reckon.v1.Cluster.TransferLeader:output_type -> reckon.v1.TransferLeaderResponse
-	42, // 64: reckon.v1.Cluster.RaiseFeatureLevel:output_type -> reckon.v1.RaiseFeatureLevelResponse
-	44, // 65: reckon.v1.Cluster.Checkpoint:output_type -> reckon.v1.CheckpointResponse
-	46, // 66: reckon.v1.Cluster.Fence:output_type -> reckon.v1.FenceResponse
-	48, // 67: reckon.v1.Cluster.Recover:output_type -> reckon.v1.RecoverResponse
-	52, // 68: reckon.v1.Cluster.ReadFenced:output_type -> reckon.v1.ReadFencedResponse
-	50, // 69: reckon.v1.Cluster.SetAside:output_type -> reckon.v1.SetAsideResponse
-	54, // 70: reckon.v1.Cluster.ListSetAside:output_type -> reckon.v1.ListSetAsideResponse
-	57, // 71: reckon.v1.Cluster.DeleteSetAside:output_type -> reckon.v1.DeleteSetAsideResponse
-	59, // 72: reckon.v1.Cluster.Holds:output_type -> reckon.v1.HoldsResponse
-	61, // 73: reckon.v1.Cluster.Holdings:output_type -> reckon.v1.HoldingsResponse
-	49, // [49:74] is the sub-list for method output_type
-	24, // [24:49] is the sub-list for method input_type
-	24, // [24:24] is the sub-list for extension type_name
-	24, // [24:24] is the sub-list for extension extendee
-	0,  // [0:24] is the sub-list for field type_name
+	13, // 14: reckon.v1.StatusResponse.scrub:type_name -> reckon.v1.ScrubStatus
+	17, // 15: reckon.v1.StandbyStatus.promotion:type_name -> reckon.v1.PromotionStatus
+	2,  // 16: reckon.v1.Stall.cause:type_name -> reckon.v1.StallCause
+	31, // 17: reckon.v1.Membership.members:type_name -> reckon.v1.Member
+	30, // 18: reckon.v1.MembersResponse.membership:type_name -> reckon.v1.Membership
+	33, // 19: reckon.v1.AddLearnerRequest.seen:type_name -> reckon.v1.MembershipToken
+	33, // 20: reckon.v1.PromoteRequest.seen:type_name -> reckon.v1.MembershipToken
+	33, // 21: reckon.v1.RemoveRequest.seen:type_name -> reckon.v1.MembershipToken
+	30, // 22: reckon.v1.MembershipResponse.membership:type_name -> reckon.v1.Membership
+	64, // 23: reckon.v1.ReadFencedResponse.events:type_name -> reckon.v1.Event
+	56, // 24: reckon.v1.ListSetAsideResponse.folders:type_name -> reckon.v1.SetAsideFolder
+	3,  // 25: reckon.v1.Cluster.Initialise:input_type -> reckon.v1.InitialiseRequest
+	5,  // 26: reckon.v1.Cluster.Activate:input_type -> reckon.v1.ActivateRequest
+	7,  // 27: reckon.v1.Cluster.Join:input_type -> reckon.v1.JoinRequest
+	9,  // 28: reckon.v1.Cluster.AllocateNodeId:input_type -> reckon.v1.AllocateNodeIdRequest
+	11, // 29: reckon.v1.Cluster.Status:input_type -> reckon.v1.StatusRequest
+	20, // 30: reckon.v1.Cluster.ReportMajority:input_type -> reckon.v1.ReportMajorityRequest
+	27, // 31: reckon.v1.Cluster.Discover:input_type -> reckon.v1.DiscoverRequest
+	65, // 32: reckon.v1.Cluster.MemoryStats:input_type -> reckon.v1.MemoryStatsRequest
+	66, // 33: reckon.v1.Cluster.CheckMemory:input_type -> reckon.v1.CheckMemoryRequest
+	40, // 34: reckon.v1.Cluster.SetLogLevel:input_type -> reckon.v1.SetLogLevelRequest
+	29, // 35: reckon.v1.Cluster.Members:input_type -> reckon.v1.MembersRequest
+	34, // 36: reckon.v1.Cluster.AddLearner:input_type -> reckon.v1.AddLearnerRequest
+	35, // 37: reckon.v1.Cluster.Promote:input_type -> reckon.v1.PromoteRequest
+	36, // 38: reckon.v1.Cluster.Remove:input_type -> reckon.v1.RemoveRequest
+	38, // 39: reckon.v1.Cluster.TransferLeader:input_type -> reckon.v1.TransferLeaderRequest
+	42, // 40: reckon.v1.Cluster.RaiseFeatureLevel:input_type -> reckon.v1.RaiseFeatureLevelRequest
+	44, // 41: reckon.v1.Cluster.Checkpoint:input_type -> reckon.v1.CheckpointRequest
+	46, // 42: reckon.v1.Cluster.Fence:input_type -> reckon.v1.FenceRequest
+	48, // 43: reckon.v1.Cluster.Recover:input_type -> reckon.v1.RecoverRequest
+	52, // 44: reckon.v1.Cluster.ReadFenced:input_type -> reckon.v1.ReadFencedRequest
+	50, // 45: reckon.v1.Cluster.SetAside:input_type -> reckon.v1.SetAsideRequest
+	54, // 46: reckon.v1.Cluster.ListSetAside:input_type -> reckon.v1.ListSetAsideRequest
+	57, // 47: reckon.v1.Cluster.DeleteSetAside:input_type -> reckon.v1.DeleteSetAsideRequest
+	59, // 48: reckon.v1.Cluster.Holds:input_type -> reckon.v1.HoldsRequest
+	61, // 49: reckon.v1.Cluster.Holdings:input_type -> reckon.v1.HoldingsRequest
+	4,  // 50: reckon.v1.Cluster.Initialise:output_type -> reckon.v1.InitialiseResponse
+	6,  // 51: reckon.v1.Cluster.Activate:output_type -> reckon.v1.ActivateResponse
+	8,  // 52: reckon.v1.Cluster.Join:output_type -> reckon.v1.JoinResponse
+	10, // 53: reckon.v1.Cluster.AllocateNodeId:output_type -> reckon.v1.AllocateNodeIdResponse
+	12, // 54: reckon.v1.Cluster.Status:output_type -> reckon.v1.StatusResponse
+	21, // 55: reckon.v1.Cluster.ReportMajority:output_type -> reckon.v1.ReportMajorityResponse
+	28, // 56: reckon.v1.Cluster.Discover:output_type -> reckon.v1.DiscoverResponse
+	67, // 57: reckon.v1.Cluster.MemoryStats:output_type -> reckon.v1.MemoryStatsResponse
+	68, // 58: reckon.v1.Cluster.CheckMemory:output_type -> reckon.v1.CheckMemoryResponse
+	41, // 59: reckon.v1.Cluster.SetLogLevel:output_type -> reckon.v1.SetLogLevelResponse
+	32, // 60: reckon.v1.Cluster.Members:output_type -> reckon.v1.MembersResponse
+	37, // 61: reckon.v1.Cluster.AddLearner:output_type -> reckon.v1.MembershipResponse
+	37, // 62: reckon.v1.Cluster.Promote:output_type -> reckon.v1.MembershipResponse
+	37, // 63: reckon.v1.Cluster.Remove:output_type -> reckon.v1.MembershipResponse
+	39, // 64: reckon.v1.Cluster.TransferLeader:output_type -> reckon.v1.TransferLeaderResponse
+	43, // 65: reckon.v1.Cluster.RaiseFeatureLevel:output_type -> reckon.v1.RaiseFeatureLevelResponse
+	45, // 66: reckon.v1.Cluster.Checkpoint:output_type -> reckon.v1.CheckpointResponse
+	47, // 67: reckon.v1.Cluster.Fence:output_type -> reckon.v1.FenceResponse
+	49, // 68: reckon.v1.Cluster.Recover:output_type -> reckon.v1.RecoverResponse
+	53, // 69: reckon.v1.Cluster.ReadFenced:output_type -> reckon.v1.ReadFencedResponse
+	51, // 70: reckon.v1.Cluster.SetAside:output_type -> reckon.v1.SetAsideResponse
+	55, // 71: reckon.v1.Cluster.ListSetAside:output_type -> reckon.v1.ListSetAsideResponse
+	58, // 72: reckon.v1.Cluster.DeleteSetAside:output_type -> reckon.v1.DeleteSetAsideResponse
+	60, // 73: reckon.v1.Cluster.Holds:output_type -> reckon.v1.HoldsResponse
+	62, // 74: reckon.v1.Cluster.Holdings:output_type -> reckon.v1.HoldingsResponse
+	50, // [50:75] is the sub-list for method output_type
+	25, // [25:50] is the sub-list for method input_type
+	25, // [25:25] is the sub-list for extension type_name
+	25, // [25:25] is the sub-list for extension extendee
+	0,  // [0:25] is the sub-list for field type_name
 }
 
 func init() { file_reckon_v1_cluster_proto_init() }
@@ -4593,16 +4717,16 @@ func file_reckon_v1_cluster_proto_init() {
 	file_reckon_v1_memory_proto_init()
 	file_reckon_v1_rights_proto_init()
 	file_reckon_v1_cluster_proto_msgTypes[9].OneofWrappers = []any{}
-	file_reckon_v1_cluster_proto_msgTypes[12].OneofWrappers = []any{}
-	file_reckon_v1_cluster_proto_msgTypes[27].OneofWrappers = []any{}
-	file_reckon_v1_cluster_proto_msgTypes[49].OneofWrappers = []any{}
+	file_reckon_v1_cluster_proto_msgTypes[13].OneofWrappers = []any{}
+	file_reckon_v1_cluster_proto_msgTypes[28].OneofWrappers = []any{}
+	file_reckon_v1_cluster_proto_msgTypes[50].OneofWrappers = []any{}
 	type x struct{}
 	out := protoimpl.TypeBuilder{
 		File: protoimpl.DescBuilder{
 			GoPackagePath: reflect.TypeOf(x{}).PkgPath(),
 			RawDescriptor: unsafe.Slice(unsafe.StringData(file_reckon_v1_cluster_proto_rawDesc), len(file_reckon_v1_cluster_proto_rawDesc)),
 			NumEnums:      3,
-			NumMessages:   60,
+			NumMessages:   61,
 			NumExtensions: 0,
 			NumServices:   1,
 		},

@@ -825,7 +825,7 @@ export type RestoreRequest = Message<"reckon.v1.RestoreRequest"> & {
 
   /**
    * Restores a point that may lack requested events, or revocations that the location has lost. Otherwise such a point
-   * is refused with BACKUP_INCOMPLETE.
+   * is refused with BACKUP_INCOMPLETE. Also restores a point whose master key the node lacks, instead of KEY_UNAVAILABLE.
    *
    * @generated from field: bool accept_incomplete = 9;
    */

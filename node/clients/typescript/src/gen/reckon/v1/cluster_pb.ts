@@ -15,7 +15,7 @@ import type { Message } from "@bufbuild/protobuf";
  * Describes the file reckon/v1/cluster.proto.
  */
 export const file_reckon_v1_cluster: GenFile = /*@__PURE__*/
-  fileDesc("ChdyZWNrb24vdjEvY2x1c3Rlci5wcm90bxIJcmVja29uLnYxInoKEUluaXRpYWxpc2VSZXF1ZXN0EhIKCmNsdXN0ZXJfaWQYASABKAkSEQoJdm9sdW1lX2lkGAIgASgJEhQKDHBlZXJfYWRkcmVzcxgDIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgEIAEoCRIQCghhY3RpdmF0ZRgFIAEoCCI5ChJJbml0aWFsaXNlUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoBBISCgpjbHVzdGVyX2lkGAIgASgJIiUKD0FjdGl2YXRlUmVxdWVzdBISCgpjbHVzdGVyX2lkGAEgASgJIhIKEEFjdGl2YXRlUmVzcG9uc2UiRQoLSm9pblJlcXVlc3QSEgoKY2x1c3Rlcl9pZBgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkSDwoHbWVtYmVycxgDIAMoCSIfCgxKb2luUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoBCI+ChVBbGxvY2F0ZU5vZGVJZFJlcXVlc3QSEgoKY2x1c3Rlcl9pZBgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkiOAoWQWxsb2NhdGVOb2RlSWRSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEEg0KBWVwb2NoGAIgASgEIg8KDVN0YXR1c1JlcXVlc3QizgsKDlN0YXR1c1Jlc3BvbnNlEhEKCXZvbHVtZV9pZBgBIAEoCRIPCgdub2RlX2lkGAIgASgEEhIKCmNsdXN0ZXJfaWQYAyABKAkSDQoFZXBvY2gYBCABKAQSDwoHcG9kX3VpZBgFIAEoCRIQCghwb2RfbmFtZRgGIAEoCRIPCgd2ZXJzaW9uGAcgASgJEh0KBHJvbGUYCCABKA4yDy5yZWNrb24udjEuUm9sZRIMCgR0ZXJtGAkgASgEEhEKCWxlYWRlcl9pZBgKIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgLIAEoBBIXCg9jb21taXR0ZWRfaW5kZXgYDCABKAQSFQoNYXBwbGllZF9pbmRleBgNIAEoBBIOCgZldmVudHMYDiABKAQSDwoHc3RyZWFtcxgPIAEoBBIRCglhY3RpdmF0ZWQYECABKAgSDQoFcmVhZHkYESABKAgSKQoKbWVtYmVyc2hpcBgSIAEoCzIVLnJlY2tvbi52MS5NZW1iZXJzaGlwEhYKDmNsaWVudF9hZGRyZXNzGBMgASgJEhQKDHBlZXJfYWRkcmVzcxgUIAEoCRIzCgVieXRlcxgVIAMoCzIkLnJlY2tvbi52MS5TdGF0dXNSZXNwb25zZS5CeXRlc0VudHJ5EhUKDXN0YXJ0X3RpbWVfdXMYFiABKAQSDAoEc2VhbBgXIAEoBBIXCg9zZWFsZWRfcG9zaXRpb24YGCABKAQSDgoGZGlnZXN0GBkgASgJEhQKDGZlbmNlZF9maWxlcxgaIAMoCRIeCgVzZWFscxgbIAMoCzIPLnJlY2tvbi52MS5TZWFsEhYKDmZvcm1hdF92ZXJzaW9uGBwgASgNEhUKDWxhc3RfbG9nX3Rlcm0YHyABKAQSFQoNbmV4dF9wb3NpdGlvbhggIAEoBBIPCgdsYXN0X3VzGCEgASgEEioKBWZlbmNlGCIgASgLMhYucmVja29uLnYxLkZlbmNlU3RhdHVzSACIAQESMAoIcmVjb3ZlcnkYIyABKAsyGS5yZWNrb24udjEuUmVjb3ZlcnlTdGF0dXNIAYgBARISCgpoZWxkX2luZGV4GCQgASgEEhUKDWZlYXR1cmVfbGV2ZWwYJSABKA0SGQoRZmVhdHVyZV9sZXZlbF9tYXgYJiABKA0SLwoLYXBwZW5kX3Jvb20YKCABKAsyFS5yZWNrb24udjEuQXBwZW5kUm9vbUgCiAEBEjAKCHNlY3VyaXR5GCkgASgLMhkucmVja29uLnYxLlNlY3VyaXR5U3RhdHVzSAOIAQESJAoFc3RhbGwYKiABKAsyEC5yZWNrb24udjEuU3RhbGxIBIgBARJBChFjb250aW51b3VzX2JhY2t1cBgrIAEoCzIhLnJlY2tvbi52MS5Db250aW51b3VzQmFja3VwU3RhdHVzSAWIAQESLgoHc3RhbmRieRgsIAEoCzIYLnJlY2tvbi52MS5TdGFuZGJ5U3RhdHVzSAaIAQESEAoIcmVwbGFjZWQYLSABKAgSLAoGb3JpZ2luGC4gASgLMhcucmVja29uLnYxLk9yaWdpblN0YXR1c0gHiAEBEi8KB2JhY2t1cHMYLyABKAsyGS5yZWNrb24udjEuQmFja3VwQXR0ZW1wdHNICIgBARIsCgxmb2xkZXJfc3RhdGUYMCABKA4yFi5yZWNrb24udjEuRm9sZGVyU3RhdGUSEQoJc3VjY2Vzc29yGDEgASgJEhYKDmNhbm5vdF9mb3J3YXJkGDIgASgIGiwKCkJ5dGVzRW50cnkSCwoDa2V5GAEgASgJEg0KBXZhbHVlGAIgASgEOgI4AUIICgZfZmVuY2VCCwoJX3JlY292ZXJ5Qg4KDF9hcHBlbmRfcm9vbUILCglfc2VjdXJpdHlCCAoGX3N0YWxsQhQKEl9jb250aW51b3VzX2JhY2t1cEIKCghfc3RhbmRieUIJCgdfb3JpZ2luQgoKCF9iYWNrdXBzIkgKDkJhY2t1cEF0dGVtcHRzEhQKDHN1Y2NlZWRlZF91cxgBIAEoBBIRCglmYWlsZWRfdXMYAiABKAQSDQoFZXJyb3IYAyABKAkidAoMT3JpZ2luU3RhdHVzEhcKD2Zyb21fY2x1c3Rlcl9pZBgBIAEoCRIRCgliYWNrdXBfaWQYAiABKAkSEAoIcG9zaXRpb24YAyABKAQSFQoNbGFzdF9ldmVudF91cxgEIAEoBBIPCgdub3RpY2VzGAUgAygJIqYCCg1TdGFuZGJ5U3RhdHVzEgsKA3VybBgBIAEoCRIXCg9mcm9tX2NsdXN0ZXJfaWQYAiABKAkSEgoKY2x1c3Rlcl9pZBgDIAEoCRIQCghwb2ludF9pZBgEIAEoCRIQCghwb3NpdGlvbhgFIAEoBBIVCg1sYXN0X2V2ZW50X3VzGAYgASgEEg4KBmxhZ19tcxgHIAEoBBIWCg5zb3VyY2Vfc2Vlbl91cxgIIAEoBBINCgVlcnJvchgJIAEoCRITCgtieXRlc190b3RhbBgKIAEoBBISCgpieXRlc19kb25lGAsgASgEEjIKCXByb21vdGlvbhgMIAEoCzIaLnJlY2tvbi52MS5Qcm9tb3Rpb25TdGF0dXNIAIgBAUIMCgpfcHJvbW90aW9uIlMKD1Byb21vdGlvblN0YXR1cxIUCgxpc19hbm5vdW5jZWQYASABKAgSEgoKbG9zc19ub25jZRgCIAEoCRIWCg5hcHByb3ZlZF9ub25jZRgDIAEoCSKoAQoWQ29udGludW91c0JhY2t1cFN0YXR1cxITCgtpbnRlcnZhbF9tcxgBIAEoBBIOCgZsYWdfbXMYAiABKAQSDAoEc2VhbBgDIAEoBBIQCghwb3NpdGlvbhgEIAEoBBIRCglvbGRlc3RfdXMYBSABKAQSEQoJbmV3ZXN0X3VzGAYgASgEEhQKDG1ha2VzX2JhY2t1cBgHIAEoCBINCgVlcnJvchgIIAEoCSI+CgVTdGFsbBIkCgVjYXVzZRgBIAEoDjIVLnJlY2tvbi52MS5TdGFsbENhdXNlEg8KB21lc3NhZ2UYAiABKAkiJwoVUmVwb3J0TWFqb3JpdHlSZXF1ZXN0Eg4KBnNlcnZlcxgBIAEoCCIYChZSZXBvcnRNYWpvcml0eVJlc3BvbnNlIoIBCg5TZWN1cml0eVN0YXR1cxIOCgZkaWdlc3QYASABKAkSDQoFZXJyb3IYAiABKAkSHQoVY2VydGlmaWNhdGVfZXhwaXJ5X3VzGAMgASgEEhkKEXBsYWluX2Nvbm5lY3Rpb25zGAQgASgEEhcKD2Fub255bW91c19jYWxscxgFIAEoBCIyCgpBcHBlbmRSb29tEgwKBGZ1bGwYASABKAkSFgoOZnVsbF9mb2xsb3dlcnMYAiADKAQinQEKC0ZlbmNlU3RhdHVzEg0KBW5vbmNlGAEgASgJEg4KBnJlYXNvbhgCIAEoCRINCgVhdF91cxgDIAEoBBIXCg9sYXN0X2dyb3VwX3Rlcm0YBCABKAQSGAoQbGFzdF9ncm91cF9pbmRleBgFIAEoBBIZChFsYXN0X2dyb3VwX2RpZ2VzdBgHIAEoDBISCgpvbGRlcl9jb3B5GAYgASgIIogBCg5SZWNvdmVyeVN0YXR1cxINCgVub25jZRgBIAEoCRISCgpmcm9tX2Vwb2NoGAIgASgEEhUKDWxhc3RfbG9nX3Rlcm0YAyABKAQSFgoObGFzdF9sb2dfaW5kZXgYBCABKAQSFQoNbmV4dF9wb3NpdGlvbhgFIAEoBBINCgVhdF91cxgGIAEoBCI2CgRTZWFsEgwKBHNlYWwYASABKAQSEAoIcG9zaXRpb24YAiABKAQSDgoGZGlnZXN0GAMgASgJIhEKD0Rpc2NvdmVyUmVxdWVzdCI4ChBEaXNjb3ZlclJlc3BvbnNlEgwKBG1vZGUYASABKAkSFgoOcGVlcl9hZGRyZXNzZXMYAiADKAkiEAoOTWVtYmVyc1JlcXVlc3QiZAoKTWVtYmVyc2hpcBIQCghsb2dfdGVybRgBIAEoBBIRCglsb2dfaW5kZXgYAiABKAQSIgoHbWVtYmVycxgDIAMoCzIRLnJlY2tvbi52MS5NZW1iZXISDQoFam9pbnQYBCABKAgiowIKBk1lbWJlchIPCgdub2RlX2lkGAEgASgEEg0KBXZvdGVyGAIgASgIEg4KBmxlYWRlchgDIAEoCBIUCgxwZWVyX2FkZHJlc3MYBCABKAkSFgoOY2xpZW50X2FkZHJlc3MYBSABKAkSDAoEbmFtZRgGIAEoCRIRCgl2b2x1bWVfaWQYByABKAkSGgoNbWF0Y2hlZF9pbmRleBgIIAEoBEgAiAEBEhYKCWxhZ19ieXRlcxgJIAEoBEgBiAEBEhwKD2xhc3RfYWNrX2FnZV9tcxgKIAEoBEgCiAEBEhQKDHJlYWRfcmVwbGljYRgLIAEoCEIQCg5fbWF0Y2hlZF9pbmRleEIMCgpfbGFnX2J5dGVzQhIKEF9sYXN0X2Fja19hZ2VfbXMicQoPTWVtYmVyc1Jlc3BvbnNlEikKCm1lbWJlcnNoaXAYASABKAsyFS5yZWNrb24udjEuTWVtYmVyc2hpcBIRCglsZWFkZXJfaWQYAiABKAQSDAoEdGVybRgDIAEoBBISCgpjbHVzdGVyX2lkGAQgASgJIjYKD01lbWJlcnNoaXBUb2tlbhIQCghsb2dfdGVybRgBIAEoBBIRCglsb2dfaW5kZXgYAiABKAQiwgEKEUFkZExlYXJuZXJSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQSKAoEc2VlbhgCIAEoCzIaLnJlY2tvbi52MS5NZW1iZXJzaGlwVG9rZW4SFAoMcGVlcl9hZGRyZXNzGAMgASgJEhYKDmNsaWVudF9hZGRyZXNzGAQgASgJEgwKBG5hbWUYBSABKAkSEQoJdm9sdW1lX2lkGAYgASgJEg0KBWVwb2NoGAcgASgEEhQKDHJlYWRfcmVwbGljYRgIIAEoCCJLCg5Qcm9tb3RlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgEEigKBHNlZW4YAiABKAsyGi5yZWNrb24udjEuTWVtYmVyc2hpcFRva2VuIkoKDVJlbW92ZVJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBBIoCgRzZWVuGAIgASgLMhoucmVja29uLnYxLk1lbWJlcnNoaXBUb2tlbiI/ChJNZW1iZXJzaGlwUmVzcG9uc2USKQoKbWVtYmVyc2hpcBgBIAEoCzIVLnJlY2tvbi52MS5NZW1iZXJzaGlwIisKFVRyYW5zZmVyTGVhZGVyUmVxdWVzdBISCgp0b19ub2RlX2lkGAEgASgEIjkKFlRyYW5zZmVyTGVhZGVyUmVzcG9uc2USEQoJbGVhZGVyX2lkGAEgASgEEgwKBHRlcm0YAiABKAQiOAoSU2V0TG9nTGV2ZWxSZXF1ZXN0Eg0KBWxldmVsGAEgASgJEhMKC2R1cmF0aW9uX21zGAIgASgEIiQKE1NldExvZ0xldmVsUmVzcG9uc2USDQoFbGV2ZWwYASABKAkiGgoYUmFpc2VGZWF0dXJlTGV2ZWxSZXF1ZXN0IjIKGVJhaXNlRmVhdHVyZUxldmVsUmVzcG9uc2USFQoNZmVhdHVyZV9sZXZlbBgBIAEoDSIhChFDaGVja3BvaW50UmVxdWVzdBIMCgR3YWl0GAEgASgIIjsKEkNoZWNrcG9pbnRSZXNwb25zZRIMCgRzZWFsGAEgASgEEhcKD3NlYWxlZF9wb3NpdGlvbhgCIAEoBCJUCgxGZW5jZVJlcXVlc3QSEQoJdm9sdW1lX2lkGAEgASgJEg0KBW5vbmNlGAIgASgJEg4KBnJlYXNvbhgDIAEoCRISCgpvbGRlcl9jb3B5GAQgASgIIg8KDUZlbmNlUmVzcG9uc2UiYQoOUmVjb3ZlclJlcXVlc3QSEQoJdm9sdW1lX2lkGAEgASgJEg0KBW5vbmNlGAIgASgJEhUKDWxhc3RfbG9nX3Rlcm0YAyABKAQSFgoObGFzdF9sb2dfaW5kZXgYBCABKAQiIAoPUmVjb3ZlclJlc3BvbnNlEg0KBWVwb2NoGAEgASgEIjMKD1NldEFzaWRlUmVxdWVzdBIRCgl2b2x1bWVfaWQYASABKAkSDQoFbm9uY2UYAiABKAkiIgoQU2V0QXNpZGVSZXNwb25zZRIOCgZmb2xkZXIYASABKAkiPQoRUmVhZEZlbmNlZFJlcXVlc3QSEQoJdm9sdW1lX2lkGAEgASgJEhUKDWZyb21fcG9zaXRpb24YAiABKAQiZAoSUmVhZEZlbmNlZFJlc3BvbnNlEiAKBmV2ZW50cxgBIAMoCzIQLnJlY2tvbi52MS5FdmVudBIaCg1uZXh0X3Bvc2l0aW9uGAIgASgESACIAQFCEAoOX25leHRfcG9zaXRpb24iFQoTTGlzdFNldEFzaWRlUmVxdWVzdCJVChRMaXN0U2V0QXNpZGVSZXNwb25zZRIRCgl2b2x1bWVfaWQYASABKAkSKgoHZm9sZGVycxgCIAMoCzIZLnJlY2tvbi52MS5TZXRBc2lkZUZvbGRlciItCg5TZXRBc2lkZUZvbGRlchIMCgRuYW1lGAEgASgJEg0KBWJ5dGVzGAIgASgEIjgKFURlbGV0ZVNldEFzaWRlUmVxdWVzdBIRCgl2b2x1bWVfaWQYASABKAkSDAoEbmFtZRgCIAEoCSInChZEZWxldGVTZXRBc2lkZVJlc3BvbnNlEg0KBWJ5dGVzGAEgASgEIlcKDEhvbGRzUmVxdWVzdBISCgpjbHVzdGVyX2lkGAEgASgJEhAKCGxvZ190ZXJtGAIgASgEEhEKCWxvZ19pbmRleBgDIAEoBBIOCgZkaWdlc3QYBCABKAwiHgoNSG9sZHNSZXNwb25zZRINCgVob2xkcxgBIAEoCCIRCg9Ib2xkaW5nc1JlcXVlc3QiaQoQSG9sZGluZ3NSZXNwb25zZRIVCg1sYXN0X2xvZ190ZXJtGAEgASgEEhYKDmxhc3RfbG9nX2luZGV4GAIgASgEEhUKDW5leHRfcG9zaXRpb24YAyABKAQSDwoHbGFzdF91cxgEIAEoBCpmCgRSb2xlEhQKEFJPTEVfVU5TUEVDSUZJRUQQABIQCgxST0xFX0xFQVJORVIQARIRCg1ST0xFX0ZPTExPV0VSEAISEgoOUk9MRV9DQU5ESURBVEUQAxIPCgtST0xFX0xFQURFUhAEKncKC0ZvbGRlclN0YXRlEhwKGEZPTERFUl9TVEFURV9VTlNQRUNJRklFRBAAEhcKE0ZPTERFUl9TVEFURV9JTlRBQ1QQARIXChNGT0xERVJfU1RBVEVfQ09QSUVEEAISGAoURk9MREVSX1NUQVRFX0RBTUFHRUQQAyqqAQoKU3RhbGxDYXVzZRIbChdTVEFMTF9DQVVTRV9VTlNQRUNJRklFRBAAEhkKFVNUQUxMX0NBVVNFX05PX1FVT1JVTRABEhkKFVNUQUxMX0NBVVNFX05PX0xFQURFUhACEhoKFlNUQUxMX0NBVVNFX05PX0VOVFJJRVMQAxIXChNTVEFMTF9DQVVTRV9SRU1PVkVEEAQSFAoQU1RBTExfQ0FVU0VfRElTSxAFMsYSCgdDbHVzdGVyEmAKCkluaXRpYWxpc2USHC5yZWNrb24udjEuSW5pdGlhbGlzZVJlcXVlc3QaHS5yZWNrb24udjEuSW5pdGlhbGlzZVJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESWgoIQWN0aXZhdGUSGi5yZWNrb24udjEuQWN0aXZhdGVSZXF1ZXN0GhsucmVja29uLnYxLkFjdGl2YXRlUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJOCgRKb2luEhYucmVja29uLnYxLkpvaW5SZXF1ZXN0GhcucmVja29uLnYxLkpvaW5SZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEmUKDkFsbG9jYXRlTm9kZUlkEiAucmVja29uLnYxLkFsbG9jYXRlTm9kZUlkUmVxdWVzdBohLnJlY2tvbi52MS5BbGxvY2F0ZU5vZGVJZFJlc3BvbnNlIg6yhRwGbWVtYmVyuIUcARJPCgZTdGF0dXMSGC5yZWNrb24udjEuU3RhdHVzUmVxdWVzdBoZLnJlY2tvbi52MS5TdGF0dXNSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZBJoCg5SZXBvcnRNYWpvcml0eRIgLnJlY2tvbi52MS5SZXBvcnRNYWpvcml0eVJlcXVlc3QaIS5yZWNrb24udjEuUmVwb3J0TWFqb3JpdHlSZXNwb25zZSIRsoUcDWNsdXN0ZXIvYWRtaW4SVQoIRGlzY292ZXISGi5yZWNrb24udjEuRGlzY292ZXJSZXF1ZXN0GhsucmVja29uLnYxLkRpc2NvdmVyUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSXgoLTWVtb3J5U3RhdHMSHS5yZWNrb24udjEuTWVtb3J5U3RhdHNSZXF1ZXN0Gh4ucmVja29uLnYxLk1lbW9yeVN0YXRzUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSXgoLQ2hlY2tNZW1vcnkSHS5yZWNrb24udjEuQ2hlY2tNZW1vcnlSZXF1ZXN0Gh4ucmVja29uLnYxLkNoZWNrTWVtb3J5UmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSYwoLU2V0TG9nTGV2ZWwSHS5yZWNrb24udjEuU2V0TG9nTGV2ZWxSZXF1ZXN0Gh4ucmVja29uLnYxLlNldExvZ0xldmVsUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJSCgdNZW1iZXJzEhkucmVja29uLnYxLk1lbWJlcnNSZXF1ZXN0GhoucmVja29uLnYxLk1lbWJlcnNSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZBJgCgpBZGRMZWFybmVyEhwucmVja29uLnYxLkFkZExlYXJuZXJSZXF1ZXN0Gh0ucmVja29uLnYxLk1lbWJlcnNoaXBSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEloKB1Byb21vdGUSGS5yZWNrb24udjEuUHJvbW90ZVJlcXVlc3QaHS5yZWNrb24udjEuTWVtYmVyc2hpcFJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESWAoGUmVtb3ZlEhgucmVja29uLnYxLlJlbW92ZVJlcXVlc3QaHS5yZWNrb24udjEuTWVtYmVyc2hpcFJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESbAoOVHJhbnNmZXJMZWFkZXISIC5yZWNrb24udjEuVHJhbnNmZXJMZWFkZXJSZXF1ZXN0GiEucmVja29uLnYxLlRyYW5zZmVyTGVhZGVyUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJ1ChFSYWlzZUZlYXR1cmVMZXZlbBIjLnJlY2tvbi52MS5SYWlzZUZlYXR1cmVMZXZlbFJlcXVlc3QaJC5yZWNrb24udjEuUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEmAKCkNoZWNrcG9pbnQSHC5yZWNrb24udjEuQ2hlY2twb2ludFJlcXVlc3QaHS5yZWNrb24udjEuQ2hlY2twb2ludFJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESUQoFRmVuY2USFy5yZWNrb24udjEuRmVuY2VSZXF1ZXN0GhgucmVja29uLnYxLkZlbmNlUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJXCgdSZWNvdmVyEhkucmVja29uLnYxLlJlY292ZXJSZXF1ZXN0GhoucmVja29uLnYxLlJlY292ZXJSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEl4KClJlYWRGZW5jZWQSHC5yZWNrb24udjEuUmVhZEZlbmNlZFJlcXVlc3QaHS5yZWNrb24udjEuUmVhZEZlbmNlZFJlc3BvbnNlIhOyhRwLc3RyZWFtL3JlYWS4hRwBEloKCFNldEFzaWRlEhoucmVja29uLnYxLlNldEFzaWRlUmVxdWVzdBobLnJlY2tvbi52MS5TZXRBc2lkZVJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESYQoMTGlzdFNldEFzaWRlEh4ucmVja29uLnYxLkxpc3RTZXRBc2lkZVJlcXVlc3QaHy5yZWNrb24udjEuTGlzdFNldEFzaWRlUmVzcG9uc2UiELKFHAxjbHVzdGVyL3JlYWQSbAoORGVsZXRlU2V0QXNpZGUSIC5yZWNrb24udjEuRGVsZXRlU2V0QXNpZGVSZXF1ZXN0GiEucmVja29uLnYxLkRlbGV0ZVNldEFzaWRlUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJMCgVIb2xkcxIXLnJlY2tvbi52MS5Ib2xkc1JlcXVlc3QaGC5yZWNrb24udjEuSG9sZHNSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZBJVCghIb2xkaW5ncxIaLnJlY2tvbi52MS5Ib2xkaW5nc1JlcXVlc3QaGy5yZWNrb24udjEuSG9sZGluZ3NSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZEI+Cg1kZXYucmVja29uLnYxQgxDbHVzdGVyUHJvdG9QAVodcmVja29uLmRldi9yZWNrb24vdjE7cmVja29udjFiBnByb3RvMw", [file_reckon_v1_event, file_reckon_v1_memory, file_reckon_v1_rights]);
+  fileDesc("ChdyZWNrb24vdjEvY2x1c3Rlci5wcm90bxIJcmVja29uLnYxInoKEUluaXRpYWxpc2VSZXF1ZXN0EhIKCmNsdXN0ZXJfaWQYASABKAkSEQoJdm9sdW1lX2lkGAIgASgJEhQKDHBlZXJfYWRkcmVzcxgDIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgEIAEoCRIQCghhY3RpdmF0ZRgFIAEoCCI5ChJJbml0aWFsaXNlUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoBBISCgpjbHVzdGVyX2lkGAIgASgJIiUKD0FjdGl2YXRlUmVxdWVzdBISCgpjbHVzdGVyX2lkGAEgASgJIhIKEEFjdGl2YXRlUmVzcG9uc2UiRQoLSm9pblJlcXVlc3QSEgoKY2x1c3Rlcl9pZBgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkSDwoHbWVtYmVycxgDIAMoCSIfCgxKb2luUmVzcG9uc2USDwoHbm9kZV9pZBgBIAEoBCI+ChVBbGxvY2F0ZU5vZGVJZFJlcXVlc3QSEgoKY2x1c3Rlcl9pZBgBIAEoCRIRCgl2b2x1bWVfaWQYAiABKAkiOAoWQWxsb2NhdGVOb2RlSWRSZXNwb25zZRIPCgdub2RlX2lkGAEgASgEEg0KBWVwb2NoGAIgASgEIg8KDVN0YXR1c1JlcXVlc3QihAwKDlN0YXR1c1Jlc3BvbnNlEhEKCXZvbHVtZV9pZBgBIAEoCRIPCgdub2RlX2lkGAIgASgEEhIKCmNsdXN0ZXJfaWQYAyABKAkSDQoFZXBvY2gYBCABKAQSDwoHcG9kX3VpZBgFIAEoCRIQCghwb2RfbmFtZRgGIAEoCRIPCgd2ZXJzaW9uGAcgASgJEh0KBHJvbGUYCCABKA4yDy5yZWNrb24udjEuUm9sZRIMCgR0ZXJtGAkgASgEEhEKCWxlYWRlcl9pZBgKIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgLIAEoBBIXCg9jb21taXR0ZWRfaW5kZXgYDCABKAQSFQoNYXBwbGllZF9pbmRleBgNIAEoBBIOCgZldmVudHMYDiABKAQSDwoHc3RyZWFtcxgPIAEoBBIRCglhY3RpdmF0ZWQYECABKAgSDQoFcmVhZHkYESABKAgSKQoKbWVtYmVyc2hpcBgSIAEoCzIVLnJlY2tvbi52MS5NZW1iZXJzaGlwEhYKDmNsaWVudF9hZGRyZXNzGBMgASgJEhQKDHBlZXJfYWRkcmVzcxgUIAEoCRIzCgVieXRlcxgVIAMoCzIkLnJlY2tvbi52MS5TdGF0dXNSZXNwb25zZS5CeXRlc0VudHJ5EhUKDXN0YXJ0X3RpbWVfdXMYFiABKAQSDAoEc2VhbBgXIAEoBBIXCg9zZWFsZWRfcG9zaXRpb24YGCABKAQSDgoGZGlnZXN0GBkgASgJEhQKDGZlbmNlZF9maWxlcxgaIAMoCRIeCgVzZWFscxgbIAMoCzIPLnJlY2tvbi52MS5TZWFsEhYKDmZvcm1hdF92ZXJzaW9uGBwgASgNEhUKDWxhc3RfbG9nX3Rlcm0YHyABKAQSFQoNbmV4dF9wb3NpdGlvbhggIAEoBBIPCgdsYXN0X3VzGCEgASgEEioKBWZlbmNlGCIgASgLMhYucmVja29uLnYxLkZlbmNlU3RhdHVzSACIAQESMAoIcmVjb3ZlcnkYIyABKAsyGS5yZWNrb24udjEuUmVjb3ZlcnlTdGF0dXNIAYgBARISCgpoZWxkX2luZGV4GCQgASgEEhUKDWZlYXR1cmVfbGV2ZWwYJSABKA0SGQoRZmVhdHVyZV9sZXZlbF9tYXgYJiABKA0SLwoLYXBwZW5kX3Jvb20YKCABKAsyFS5yZWNrb24udjEuQXBwZW5kUm9vbUgCiAEBEjAKCHNlY3VyaXR5GCkgASgLMhkucmVja29uLnYxLlNlY3VyaXR5U3RhdHVzSAOIAQESJAoFc3RhbGwYKiABKAsyEC5yZWNrb24udjEuU3RhbGxIBIgBARJBChFjb250aW51b3VzX2JhY2t1cBgrIAEoCzIhLnJlY2tvbi52MS5Db250aW51b3VzQmFja3VwU3RhdHVzSAWIAQESLgoHc3RhbmRieRgsIAEoCzIYLnJlY2tvbi52MS5TdGFuZGJ5U3RhdHVzSAaIAQESEAoIcmVwbGFjZWQYLSABKAgSLAoGb3JpZ2luGC4gASgLMhcucmVja29uLnYxLk9yaWdpblN0YXR1c0gHiAEBEi8KB2JhY2t1cHMYLyABKAsyGS5yZWNrb24udjEuQmFja3VwQXR0ZW1wdHNICIgBARIsCgxmb2xkZXJfc3RhdGUYMCABKA4yFi5yZWNrb24udjEuRm9sZGVyU3RhdGUSEQoJc3VjY2Vzc29yGDEgASgJEhYKDmNhbm5vdF9mb3J3YXJkGDIgASgIEioKBXNjcnViGDMgASgLMhYucmVja29uLnYxLlNjcnViU3RhdHVzSAmIAQEaLAoKQnl0ZXNFbnRyeRILCgNrZXkYASABKAkSDQoFdmFsdWUYAiABKAQ6AjgBQggKBl9mZW5jZUILCglfcmVjb3ZlcnlCDgoMX2FwcGVuZF9yb29tQgsKCV9zZWN1cml0eUIICgZfc3RhbGxCFAoSX2NvbnRpbnVvdXNfYmFja3VwQgoKCF9zdGFuZGJ5QgkKB19vcmlnaW5CCgoIX2JhY2t1cHNCCAoGX3NjcnViIpgBCgtTY3J1YlN0YXR1cxIUCgxjb21wbGV0ZWRfdXMYASABKAQSDgoGYWdlX21zGAIgASgEEhMKC2ludGVydmFsX21zGAMgASgEEhIKCmlzX292ZXJkdWUYBCABKAgSEwoLYnl0ZXNfdG90YWwYBSABKAQSEgoKYnl0ZXNfZG9uZRgGIAEoBBIRCglkYW1hZ2VfdXMYByABKAQiSAoOQmFja3VwQXR0ZW1wdHMSFAoMc3VjY2VlZGVkX3VzGAEgASgEEhEKCWZhaWxlZF91cxgCIAEoBBINCgVlcnJvchgDIAEoCSJ0CgxPcmlnaW5TdGF0dXMSFwoPZnJvbV9jbHVzdGVyX2lkGAEgASgJEhEKCWJhY2t1cF9pZBgCIAEoCRIQCghwb3NpdGlvbhgDIAEoBBIVCg1sYXN0X2V2ZW50X3VzGAQgASgEEg8KB25vdGljZXMYBSADKAkipgIKDVN0YW5kYnlTdGF0dXMSCwoDdXJsGAEgASgJEhcKD2Zyb21fY2x1c3Rlcl9pZBgCIAEoCRISCgpjbHVzdGVyX2lkGAMgASgJEhAKCHBvaW50X2lkGAQgASgJEhAKCHBvc2l0aW9uGAUgASgEEhUKDWxhc3RfZXZlbnRfdXMYBiABKAQSDgoGbGFnX21zGAcgASgEEhYKDnNvdXJjZV9zZWVuX3VzGAggASgEEg0KBWVycm9yGAkgASgJEhMKC2J5dGVzX3RvdGFsGAogASgEEhIKCmJ5dGVzX2RvbmUYCyABKAQSMgoJcHJvbW90aW9uGAwgASgLMhoucmVja29uLnYxLlByb21vdGlvblN0YXR1c0gAiAEBQgwKCl9wcm9tb3Rpb24iUwoPUHJvbW90aW9uU3RhdHVzEhQKDGlzX2Fubm91bmNlZBgBIAEoCBISCgpsb3NzX25vbmNlGAIgASgJEhYKDmFwcHJvdmVkX25vbmNlGAMgASgJIqgBChZDb250aW51b3VzQmFja3VwU3RhdHVzEhMKC2ludGVydmFsX21zGAEgASgEEg4KBmxhZ19tcxgCIAEoBBIMCgRzZWFsGAMgASgEEhAKCHBvc2l0aW9uGAQgASgEEhEKCW9sZGVzdF91cxgFIAEoBBIRCgluZXdlc3RfdXMYBiABKAQSFAoMbWFrZXNfYmFja3VwGAcgASgIEg0KBWVycm9yGAggASgJIj4KBVN0YWxsEiQKBWNhdXNlGAEgASgOMhUucmVja29uLnYxLlN0YWxsQ2F1c2USDwoHbWVzc2FnZRgCIAEoCSInChVSZXBvcnRNYWpvcml0eVJlcXVlc3QSDgoGc2VydmVzGAEgASgIIhgKFlJlcG9ydE1ham9yaXR5UmVzcG9uc2UiggEKDlNlY3VyaXR5U3RhdHVzEg4KBmRpZ2VzdBgBIAEoCRINCgVlcnJvchgCIAEoCRIdChVjZXJ0aWZpY2F0ZV9leHBpcnlfdXMYAyABKAQSGQoRcGxhaW5fY29ubmVjdGlvbnMYBCABKAQSFwoPYW5vbnltb3VzX2NhbGxzGAUgASgEIjIKCkFwcGVuZFJvb20SDAoEZnVsbBgBIAEoCRIWCg5mdWxsX2ZvbGxvd2VycxgCIAMoBCKdAQoLRmVuY2VTdGF0dXMSDQoFbm9uY2UYASABKAkSDgoGcmVhc29uGAIgASgJEg0KBWF0X3VzGAMgASgEEhcKD2xhc3RfZ3JvdXBfdGVybRgEIAEoBBIYChBsYXN0X2dyb3VwX2luZGV4GAUgASgEEhkKEWxhc3RfZ3JvdXBfZGlnZXN0GAcgASgMEhIKCm9sZGVyX2NvcHkYBiABKAgiiAEKDlJlY292ZXJ5U3RhdHVzEg0KBW5vbmNlGAEgASgJEhIKCmZyb21fZXBvY2gYAiABKAQSFQoNbGFzdF9sb2dfdGVybRgDIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgEIAEoBBIVCg1uZXh0X3Bvc2l0aW9uGAUgASgEEg0KBWF0X3VzGAYgASgEIjYKBFNlYWwSDAoEc2VhbBgBIAEoBBIQCghwb3NpdGlvbhgCIAEoBBIOCgZkaWdlc3QYAyABKAkiEQoPRGlzY292ZXJSZXF1ZXN0IjgKEERpc2NvdmVyUmVzcG9uc2USDAoEbW9kZRgBIAEoCRIWCg5wZWVyX2FkZHJlc3NlcxgCIAMoCSIQCg5NZW1iZXJzUmVxdWVzdCJkCgpNZW1iZXJzaGlwEhAKCGxvZ190ZXJtGAEgASgEEhEKCWxvZ19pbmRleBgCIAEoBBIiCgdtZW1iZXJzGAMgAygLMhEucmVja29uLnYxLk1lbWJlchINCgVqb2ludBgEIAEoCCKjAgoGTWVtYmVyEg8KB25vZGVfaWQYASABKAQSDQoFdm90ZXIYAiABKAgSDgoGbGVhZGVyGAMgASgIEhQKDHBlZXJfYWRkcmVzcxgEIAEoCRIWCg5jbGllbnRfYWRkcmVzcxgFIAEoCRIMCgRuYW1lGAYgASgJEhEKCXZvbHVtZV9pZBgHIAEoCRIaCg1tYXRjaGVkX2luZGV4GAggASgESACIAQESFgoJbGFnX2J5dGVzGAkgASgESAGIAQESHAoPbGFzdF9hY2tfYWdlX21zGAogASgESAKIAQESFAoMcmVhZF9yZXBsaWNhGAsgASgIQhAKDl9tYXRjaGVkX2luZGV4QgwKCl9sYWdfYnl0ZXNCEgoQX2xhc3RfYWNrX2FnZV9tcyJxCg9NZW1iZXJzUmVzcG9uc2USKQoKbWVtYmVyc2hpcBgBIAEoCzIVLnJlY2tvbi52MS5NZW1iZXJzaGlwEhEKCWxlYWRlcl9pZBgCIAEoBBIMCgR0ZXJtGAMgASgEEhIKCmNsdXN0ZXJfaWQYBCABKAkiNgoPTWVtYmVyc2hpcFRva2VuEhAKCGxvZ190ZXJtGAEgASgEEhEKCWxvZ19pbmRleBgCIAEoBCLCAQoRQWRkTGVhcm5lclJlcXVlc3QSDwoHbm9kZV9pZBgBIAEoBBIoCgRzZWVuGAIgASgLMhoucmVja29uLnYxLk1lbWJlcnNoaXBUb2tlbhIUCgxwZWVyX2FkZHJlc3MYAyABKAkSFgoOY2xpZW50X2FkZHJlc3MYBCABKAkSDAoEbmFtZRgFIAEoCRIRCgl2b2x1bWVfaWQYBiABKAkSDQoFZXBvY2gYByABKAQSFAoMcmVhZF9yZXBsaWNhGAggASgIIksKDlByb21vdGVSZXF1ZXN0Eg8KB25vZGVfaWQYASABKAQSKAoEc2VlbhgCIAEoCzIaLnJlY2tvbi52MS5NZW1iZXJzaGlwVG9rZW4iSgoNUmVtb3ZlUmVxdWVzdBIPCgdub2RlX2lkGAEgASgEEigKBHNlZW4YAiABKAsyGi5yZWNrb24udjEuTWVtYmVyc2hpcFRva2VuIj8KEk1lbWJlcnNoaXBSZXNwb25zZRIpCgptZW1iZXJzaGlwGAEgASgLMhUucmVja29uLnYxLk1lbWJlcnNoaXAiKwoVVHJhbnNmZXJMZWFkZXJSZXF1ZXN0EhIKCnRvX25vZGVfaWQYASABKAQiOQoWVHJhbnNmZXJMZWFkZXJSZXNwb25zZRIRCglsZWFkZXJfaWQYASABKAQSDAoEdGVybRgCIAEoBCI4ChJTZXRMb2dMZXZlbFJlcXVlc3QSDQoFbGV2ZWwYASABKAkSEwoLZHVyYXRpb25fbXMYAiABKAQiJAoTU2V0TG9nTGV2ZWxSZXNwb25zZRINCgVsZXZlbBgBIAEoCSIaChhSYWlzZUZlYXR1cmVMZXZlbFJlcXVlc3QiMgoZUmFpc2VGZWF0dXJlTGV2ZWxSZXNwb25zZRIVCg1mZWF0dXJlX2xldmVsGAEgASgNIiEKEUNoZWNrcG9pbnRSZXF1ZXN0EgwKBHdhaXQYASABKAgiOwoSQ2hlY2twb2ludFJlc3BvbnNlEgwKBHNlYWwYASABKAQSFwoPc2VhbGVkX3Bvc2l0aW9uGAIgASgEIlQKDEZlbmNlUmVxdWVzdBIRCgl2b2x1bWVfaWQYASABKAkSDQoFbm9uY2UYAiABKAkSDgoGcmVhc29uGAMgASgJEhIKCm9sZGVyX2NvcHkYBCABKAgiDwoNRmVuY2VSZXNwb25zZSJhCg5SZWNvdmVyUmVxdWVzdBIRCgl2b2x1bWVfaWQYASABKAkSDQoFbm9uY2UYAiABKAkSFQoNbGFzdF9sb2dfdGVybRgDIAEoBBIWCg5sYXN0X2xvZ19pbmRleBgEIAEoBCIgCg9SZWNvdmVyUmVzcG9uc2USDQoFZXBvY2gYASABKAQiMwoPU2V0QXNpZGVSZXF1ZXN0EhEKCXZvbHVtZV9pZBgBIAEoCRINCgVub25jZRgCIAEoCSIiChBTZXRBc2lkZVJlc3BvbnNlEg4KBmZvbGRlchgBIAEoCSI9ChFSZWFkRmVuY2VkUmVxdWVzdBIRCgl2b2x1bWVfaWQYASABKAkSFQoNZnJvbV9wb3NpdGlvbhgCIAEoBCJkChJSZWFkRmVuY2VkUmVzcG9uc2USIAoGZXZlbnRzGAEgAygLMhAucmVja29uLnYxLkV2ZW50EhoKDW5leHRfcG9zaXRpb24YAiABKARIAIgBAUIQCg5fbmV4dF9wb3NpdGlvbiIVChNMaXN0U2V0QXNpZGVSZXF1ZXN0IlUKFExpc3RTZXRBc2lkZVJlc3BvbnNlEhEKCXZvbHVtZV9pZBgBIAEoCRIqCgdmb2xkZXJzGAIgAygLMhkucmVja29uLnYxLlNldEFzaWRlRm9sZGVyIi0KDlNldEFzaWRlRm9sZGVyEgwKBG5hbWUYASABKAkSDQoFYnl0ZXMYAiABKAQiOAoVRGVsZXRlU2V0QXNpZGVSZXF1ZXN0EhEKCXZvbHVtZV9pZBgBIAEoCRIMCgRuYW1lGAIgASgJIicKFkRlbGV0ZVNldEFzaWRlUmVzcG9uc2USDQoFYnl0ZXMYASABKAQiVwoMSG9sZHNSZXF1ZXN0EhIKCmNsdXN0ZXJfaWQYASABKAkSEAoIbG9nX3Rlcm0YAiABKAQSEQoJbG9nX2luZGV4GAMgASgEEg4KBmRpZ2VzdBgEIAEoDCIeCg1Ib2xkc1Jlc3BvbnNlEg0KBWhvbGRzGAEgASgIIhEKD0hvbGRpbmdzUmVxdWVzdCJpChBIb2xkaW5nc1Jlc3BvbnNlEhUKDWxhc3RfbG9nX3Rlcm0YASABKAQSFgoObGFzdF9sb2dfaW5kZXgYAiABKAQSFQoNbmV4dF9wb3NpdGlvbhgDIAEoBBIPCgdsYXN0X3VzGAQgASgEKmYKBFJvbGUSFAoQUk9MRV9VTlNQRUNJRklFRBAAEhAKDFJPTEVfTEVBUk5FUhABEhEKDVJPTEVfRk9MTE9XRVIQAhISCg5ST0xFX0NBTkRJREFURRADEg8KC1JPTEVfTEVBREVSEAQqdwoLRm9sZGVyU3RhdGUSHAoYRk9MREVSX1NUQVRFX1VOU1BFQ0lGSUVEEAASFwoTRk9MREVSX1NUQVRFX0lOVEFDVBABEhcKE0ZPTERFUl9TVEFURV9DT1BJRUQQAhIYChRGT0xERVJfU1RBVEVfREFNQUdFRBADKqoBCgpTdGFsbENhdXNlEhsKF1NUQUxMX0NBVVNFX1VOU1BFQ0lGSUVEEAASGQoVU1RBTExfQ0FVU0VfTk9fUVVPUlVNEAESGQoVU1RBTExfQ0FVU0VfTk9fTEVBREVSEAISGgoWU1RBTExfQ0FVU0VfTk9fRU5UUklFUxADEhcKE1NUQUxMX0NBVVNFX1JFTU9WRUQQBBIUChBTVEFMTF9DQVVTRV9ESVNLEAUyxhIKB0NsdXN0ZXISYAoKSW5pdGlhbGlzZRIcLnJlY2tvbi52MS5Jbml0aWFsaXNlUmVxdWVzdBodLnJlY2tvbi52MS5Jbml0aWFsaXNlUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJaCghBY3RpdmF0ZRIaLnJlY2tvbi52MS5BY3RpdmF0ZVJlcXVlc3QaGy5yZWNrb24udjEuQWN0aXZhdGVSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEk4KBEpvaW4SFi5yZWNrb24udjEuSm9pblJlcXVlc3QaFy5yZWNrb24udjEuSm9pblJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESZQoOQWxsb2NhdGVOb2RlSWQSIC5yZWNrb24udjEuQWxsb2NhdGVOb2RlSWRSZXF1ZXN0GiEucmVja29uLnYxLkFsbG9jYXRlTm9kZUlkUmVzcG9uc2UiDrKFHAZtZW1iZXK4hRwBEk8KBlN0YXR1cxIYLnJlY2tvbi52MS5TdGF0dXNSZXF1ZXN0GhkucmVja29uLnYxLlN0YXR1c1Jlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkEmgKDlJlcG9ydE1ham9yaXR5EiAucmVja29uLnYxLlJlcG9ydE1ham9yaXR5UmVxdWVzdBohLnJlY2tvbi52MS5SZXBvcnRNYWpvcml0eVJlc3BvbnNlIhGyhRwNY2x1c3Rlci9hZG1pbhJVCghEaXNjb3ZlchIaLnJlY2tvbi52MS5EaXNjb3ZlclJlcXVlc3QaGy5yZWNrb24udjEuRGlzY292ZXJSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZBJeCgtNZW1vcnlTdGF0cxIdLnJlY2tvbi52MS5NZW1vcnlTdGF0c1JlcXVlc3QaHi5yZWNrb24udjEuTWVtb3J5U3RhdHNSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZBJeCgtDaGVja01lbW9yeRIdLnJlY2tvbi52MS5DaGVja01lbW9yeVJlcXVlc3QaHi5yZWNrb24udjEuQ2hlY2tNZW1vcnlSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZBJjCgtTZXRMb2dMZXZlbBIdLnJlY2tvbi52MS5TZXRMb2dMZXZlbFJlcXVlc3QaHi5yZWNrb24udjEuU2V0TG9nTGV2ZWxSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBElIKB01lbWJlcnMSGS5yZWNrb24udjEuTWVtYmVyc1JlcXVlc3QaGi5yZWNrb24udjEuTWVtYmVyc1Jlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkEmAKCkFkZExlYXJuZXISHC5yZWNrb24udjEuQWRkTGVhcm5lclJlcXVlc3QaHS5yZWNrb24udjEuTWVtYmVyc2hpcFJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESWgoHUHJvbW90ZRIZLnJlY2tvbi52MS5Qcm9tb3RlUmVxdWVzdBodLnJlY2tvbi52MS5NZW1iZXJzaGlwUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJYCgZSZW1vdmUSGC5yZWNrb24udjEuUmVtb3ZlUmVxdWVzdBodLnJlY2tvbi52MS5NZW1iZXJzaGlwUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJsCg5UcmFuc2ZlckxlYWRlchIgLnJlY2tvbi52MS5UcmFuc2ZlckxlYWRlclJlcXVlc3QaIS5yZWNrb24udjEuVHJhbnNmZXJMZWFkZXJSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEnUKEVJhaXNlRmVhdHVyZUxldmVsEiMucmVja29uLnYxLlJhaXNlRmVhdHVyZUxldmVsUmVxdWVzdBokLnJlY2tvbi52MS5SYWlzZUZlYXR1cmVMZXZlbFJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESYAoKQ2hlY2twb2ludBIcLnJlY2tvbi52MS5DaGVja3BvaW50UmVxdWVzdBodLnJlY2tvbi52MS5DaGVja3BvaW50UmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJRCgVGZW5jZRIXLnJlY2tvbi52MS5GZW5jZVJlcXVlc3QaGC5yZWNrb24udjEuRmVuY2VSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBElcKB1JlY292ZXISGS5yZWNrb24udjEuUmVjb3ZlclJlcXVlc3QaGi5yZWNrb24udjEuUmVjb3ZlclJlc3BvbnNlIhWyhRwNY2x1c3Rlci9hZG1pbriFHAESXgoKUmVhZEZlbmNlZBIcLnJlY2tvbi52MS5SZWFkRmVuY2VkUmVxdWVzdBodLnJlY2tvbi52MS5SZWFkRmVuY2VkUmVzcG9uc2UiE7KFHAtzdHJlYW0vcmVhZLiFHAESWgoIU2V0QXNpZGUSGi5yZWNrb24udjEuU2V0QXNpZGVSZXF1ZXN0GhsucmVja29uLnYxLlNldEFzaWRlUmVzcG9uc2UiFbKFHA1jbHVzdGVyL2FkbWluuIUcARJhCgxMaXN0U2V0QXNpZGUSHi5yZWNrb24udjEuTGlzdFNldEFzaWRlUmVxdWVzdBofLnJlY2tvbi52MS5MaXN0U2V0QXNpZGVSZXNwb25zZSIQsoUcDGNsdXN0ZXIvcmVhZBJsCg5EZWxldGVTZXRBc2lkZRIgLnJlY2tvbi52MS5EZWxldGVTZXRBc2lkZVJlcXVlc3QaIS5yZWNrb24udjEuRGVsZXRlU2V0QXNpZGVSZXNwb25zZSIVsoUcDWNsdXN0ZXIvYWRtaW64hRwBEkwKBUhvbGRzEhcucmVja29uLnYxLkhvbGRzUmVxdWVzdBoYLnJlY2tvbi52MS5Ib2xkc1Jlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkElUKCEhvbGRpbmdzEhoucmVja29uLnYxLkhvbGRpbmdzUmVxdWVzdBobLnJlY2tvbi52MS5Ib2xkaW5nc1Jlc3BvbnNlIhCyhRwMY2x1c3Rlci9yZWFkQj4KDWRldi5yZWNrb24udjFCDENsdXN0ZXJQcm90b1ABWh1yZWNrb24uZGV2L3JlY2tvbi92MTtyZWNrb252MWIGcHJvdG8z", [file_reckon_v1_event, file_reckon_v1_memory, file_reckon_v1_rights]);
 
 /**
  * @generated from message reckon.v1.InitialiseRequest
@@ -384,7 +384,7 @@ export type StatusResponse = Message<"reckon.v1.StatusResponse"> & {
   digest: string;
 
   /**
-   * Damaged files that are being fetched again from another member.
+   * Damaged files that are not repaired yet.
    *
    * @generated from field: repeated string fenced_files = 26;
    */
@@ -541,6 +541,13 @@ export type StatusResponse = Message<"reckon.v1.StatusResponse"> & {
    * @generated from field: bool cannot_forward = 50;
    */
   cannotForward: boolean;
+
+  /**
+   * Set on a member and on a standby, from version 0.3.0 on.
+   *
+   * @generated from field: optional reckon.v1.ScrubStatus scrub = 51;
+   */
+  scrub?: ScrubStatus | undefined;
 };
 
 /**
@@ -549,6 +556,67 @@ export type StatusResponse = Message<"reckon.v1.StatusResponse"> & {
  */
 export const StatusResponseSchema: GenMessage<StatusResponse> = /*@__PURE__*/
   messageDesc(file_reckon_v1_cluster, 9);
+
+/**
+ * The scrubber of a node reads all its sealed files in passes, and compares them with their digests.
+ *
+ * @generated from message reckon.v1.ScrubStatus
+ */
+export type ScrubStatus = Message<"reckon.v1.ScrubStatus"> & {
+  /**
+   * When the last complete pass ended, in microseconds since 1970 UTC. 0: none is complete yet.
+   *
+   * @generated from field: uint64 completed_us = 1;
+   */
+  completedUs: bigint;
+
+  /**
+   * The time since then. Without a complete pass: the time since the first one began.
+   *
+   * @generated from field: uint64 age_ms = 2;
+   */
+  ageMs: bigint;
+
+  /**
+   * The time within which each file should be read: the setting `storage.scrub_interval_ms`.
+   *
+   * @generated from field: uint64 interval_ms = 3;
+   */
+  intervalMs: bigint;
+
+  /**
+   * `age_ms` exceeds `interval_ms`.
+   *
+   * @generated from field: bool is_overdue = 4;
+   */
+  isOverdue: boolean;
+
+  /**
+   * The size of the files of the running pass, and the part that it has read. 0: no pass is running.
+   *
+   * @generated from field: uint64 bytes_total = 5;
+   */
+  bytesTotal: bigint;
+
+  /**
+   * @generated from field: uint64 bytes_done = 6;
+   */
+  bytesDone: bigint;
+
+  /**
+   * When a damaged file was last found or repaired on this volume, in microseconds since 1970 UTC. 0: never.
+   *
+   * @generated from field: uint64 damage_us = 7;
+   */
+  damageUs: bigint;
+};
+
+/**
+ * Describes the message reckon.v1.ScrubStatus.
+ * Use `create(ScrubStatusSchema)` to create a new message.
+ */
+export const ScrubStatusSchema: GenMessage<ScrubStatus> = /*@__PURE__*/
+  messageDesc(file_reckon_v1_cluster, 10);
 
 /**
  * @generated from message reckon.v1.BackupAttempts
@@ -579,7 +647,7 @@ export type BackupAttempts = Message<"reckon.v1.BackupAttempts"> & {
  * Use `create(BackupAttemptsSchema)` to create a new message.
  */
 export const BackupAttemptsSchema: GenMessage<BackupAttempts> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 10);
+  messageDesc(file_reckon_v1_cluster, 11);
 
 /**
  * The point at which a store began. The fields are as in RestoredStore.
@@ -618,7 +686,7 @@ export type OriginStatus = Message<"reckon.v1.OriginStatus"> & {
  * Use `create(OriginStatusSchema)` to create a new message.
  */
 export const OriginStatusSchema: GenMessage<OriginStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 11);
+  messageDesc(file_reckon_v1_cluster, 12);
 
 /**
  * A node that follows the backups of another store, its source.
@@ -711,7 +779,7 @@ export type StandbyStatus = Message<"reckon.v1.StandbyStatus"> & {
  * Use `create(StandbyStatusSchema)` to create a new message.
  */
 export const StandbyStatusSchema: GenMessage<StandbyStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 12);
+  messageDesc(file_reckon_v1_cluster, 13);
 
 /**
  * @generated from message reckon.v1.PromotionStatus
@@ -745,7 +813,7 @@ export type PromotionStatus = Message<"reckon.v1.PromotionStatus"> & {
  * Use `create(PromotionStatusSchema)` to create a new message.
  */
 export const PromotionStatusSchema: GenMessage<PromotionStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 13);
+  messageDesc(file_reckon_v1_cluster, 14);
 
 /**
  * @generated from message reckon.v1.ContinuousBackupStatus
@@ -811,7 +879,7 @@ export type ContinuousBackupStatus = Message<"reckon.v1.ContinuousBackupStatus">
  * Use `create(ContinuousBackupStatusSchema)` to create a new message.
  */
 export const ContinuousBackupStatusSchema: GenMessage<ContinuousBackupStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 14);
+  messageDesc(file_reckon_v1_cluster, 15);
 
 /**
  * Why a member cannot advance.
@@ -837,7 +905,7 @@ export type Stall = Message<"reckon.v1.Stall"> & {
  * Use `create(StallSchema)` to create a new message.
  */
 export const StallSchema: GenMessage<Stall> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 15);
+  messageDesc(file_reckon_v1_cluster, 16);
 
 /**
  * @generated from message reckon.v1.ReportMajorityRequest
@@ -856,7 +924,7 @@ export type ReportMajorityRequest = Message<"reckon.v1.ReportMajorityRequest"> &
  * Use `create(ReportMajorityRequestSchema)` to create a new message.
  */
 export const ReportMajorityRequestSchema: GenMessage<ReportMajorityRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 16);
+  messageDesc(file_reckon_v1_cluster, 17);
 
 /**
  * @generated from message reckon.v1.ReportMajorityResponse
@@ -869,7 +937,7 @@ export type ReportMajorityResponse = Message<"reckon.v1.ReportMajorityResponse">
  * Use `create(ReportMajorityResponseSchema)` to create a new message.
  */
 export const ReportMajorityResponseSchema: GenMessage<ReportMajorityResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 17);
+  messageDesc(file_reckon_v1_cluster, 18);
 
 /**
  * The security files that a node uses, and its clients without TLS or credentials.
@@ -918,7 +986,7 @@ export type SecurityStatus = Message<"reckon.v1.SecurityStatus"> & {
  * Use `create(SecurityStatusSchema)` to create a new message.
  */
 export const SecurityStatusSchema: GenMessage<SecurityStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 18);
+  messageDesc(file_reckon_v1_cluster, 19);
 
 /**
  * Whether a member has enough free memory and disk space for appends.
@@ -946,7 +1014,7 @@ export type AppendRoom = Message<"reckon.v1.AppendRoom"> & {
  * Use `create(AppendRoomSchema)` to create a new message.
  */
 export const AppendRoomSchema: GenMessage<AppendRoom> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 19);
+  messageDesc(file_reckon_v1_cluster, 20);
 
 /**
  * The fence of a member.
@@ -1006,7 +1074,7 @@ export type FenceStatus = Message<"reckon.v1.FenceStatus"> & {
  * Use `create(FenceStatusSchema)` to create a new message.
  */
 export const FenceStatusSchema: GenMessage<FenceStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 20);
+  messageDesc(file_reckon_v1_cluster, 21);
 
 /**
  * Describes how a store continued after the loss of its quorum.
@@ -1060,7 +1128,7 @@ export type RecoveryStatus = Message<"reckon.v1.RecoveryStatus"> & {
  * Use `create(RecoveryStatusSchema)` to create a new message.
  */
 export const RecoveryStatusSchema: GenMessage<RecoveryStatus> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 21);
+  messageDesc(file_reckon_v1_cluster, 22);
 
 /**
  * One seal of a replica.
@@ -1095,7 +1163,7 @@ export type Seal = Message<"reckon.v1.Seal"> & {
  * Use `create(SealSchema)` to create a new message.
  */
 export const SealSchema: GenMessage<Seal> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 22);
+  messageDesc(file_reckon_v1_cluster, 23);
 
 /**
  * @generated from message reckon.v1.DiscoverRequest
@@ -1108,7 +1176,7 @@ export type DiscoverRequest = Message<"reckon.v1.DiscoverRequest"> & {
  * Use `create(DiscoverRequestSchema)` to create a new message.
  */
 export const DiscoverRequestSchema: GenMessage<DiscoverRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 23);
+  messageDesc(file_reckon_v1_cluster, 24);
 
 /**
  * @generated from message reckon.v1.DiscoverResponse
@@ -1134,7 +1202,7 @@ export type DiscoverResponse = Message<"reckon.v1.DiscoverResponse"> & {
  * Use `create(DiscoverResponseSchema)` to create a new message.
  */
 export const DiscoverResponseSchema: GenMessage<DiscoverResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 24);
+  messageDesc(file_reckon_v1_cluster, 25);
 
 /**
  * @generated from message reckon.v1.MembersRequest
@@ -1147,7 +1215,7 @@ export type MembersRequest = Message<"reckon.v1.MembersRequest"> & {
  * Use `create(MembersRequestSchema)` to create a new message.
  */
 export const MembersRequestSchema: GenMessage<MembersRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 25);
+  messageDesc(file_reckon_v1_cluster, 26);
 
 /**
  * @generated from message reckon.v1.Membership
@@ -1184,7 +1252,7 @@ export type Membership = Message<"reckon.v1.Membership"> & {
  * Use `create(MembershipSchema)` to create a new message.
  */
 export const MembershipSchema: GenMessage<Membership> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 26);
+  messageDesc(file_reckon_v1_cluster, 27);
 
 /**
  * @generated from message reckon.v1.Member
@@ -1259,7 +1327,7 @@ export type Member = Message<"reckon.v1.Member"> & {
  * Use `create(MemberSchema)` to create a new message.
  */
 export const MemberSchema: GenMessage<Member> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 27);
+  messageDesc(file_reckon_v1_cluster, 28);
 
 /**
  * @generated from message reckon.v1.MembersResponse
@@ -1291,7 +1359,7 @@ export type MembersResponse = Message<"reckon.v1.MembersResponse"> & {
  * Use `create(MembersResponseSchema)` to create a new message.
  */
 export const MembersResponseSchema: GenMessage<MembersResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 28);
+  messageDesc(file_reckon_v1_cluster, 29);
 
 /**
  * The membership on which the caller based a change. If another membership is committed, the change is refused with
@@ -1316,7 +1384,7 @@ export type MembershipToken = Message<"reckon.v1.MembershipToken"> & {
  * Use `create(MembershipTokenSchema)` to create a new message.
  */
 export const MembershipTokenSchema: GenMessage<MembershipToken> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 29);
+  messageDesc(file_reckon_v1_cluster, 30);
 
 /**
  * @generated from message reckon.v1.AddLearnerRequest
@@ -1373,7 +1441,7 @@ export type AddLearnerRequest = Message<"reckon.v1.AddLearnerRequest"> & {
  * Use `create(AddLearnerRequestSchema)` to create a new message.
  */
 export const AddLearnerRequestSchema: GenMessage<AddLearnerRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 30);
+  messageDesc(file_reckon_v1_cluster, 31);
 
 /**
  * @generated from message reckon.v1.PromoteRequest
@@ -1395,7 +1463,7 @@ export type PromoteRequest = Message<"reckon.v1.PromoteRequest"> & {
  * Use `create(PromoteRequestSchema)` to create a new message.
  */
 export const PromoteRequestSchema: GenMessage<PromoteRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 31);
+  messageDesc(file_reckon_v1_cluster, 32);
 
 /**
  * @generated from message reckon.v1.RemoveRequest
@@ -1417,7 +1485,7 @@ export type RemoveRequest = Message<"reckon.v1.RemoveRequest"> & {
  * Use `create(RemoveRequestSchema)` to create a new message.
  */
 export const RemoveRequestSchema: GenMessage<RemoveRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 32);
+  messageDesc(file_reckon_v1_cluster, 33);
 
 /**
  * @generated from message reckon.v1.MembershipResponse
@@ -1434,7 +1502,7 @@ export type MembershipResponse = Message<"reckon.v1.MembershipResponse"> & {
  * Use `create(MembershipResponseSchema)` to create a new message.
  */
 export const MembershipResponseSchema: GenMessage<MembershipResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 33);
+  messageDesc(file_reckon_v1_cluster, 34);
 
 /**
  * @generated from message reckon.v1.TransferLeaderRequest
@@ -1453,7 +1521,7 @@ export type TransferLeaderRequest = Message<"reckon.v1.TransferLeaderRequest"> &
  * Use `create(TransferLeaderRequestSchema)` to create a new message.
  */
 export const TransferLeaderRequestSchema: GenMessage<TransferLeaderRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 34);
+  messageDesc(file_reckon_v1_cluster, 35);
 
 /**
  * @generated from message reckon.v1.TransferLeaderResponse
@@ -1475,7 +1543,7 @@ export type TransferLeaderResponse = Message<"reckon.v1.TransferLeaderResponse">
  * Use `create(TransferLeaderResponseSchema)` to create a new message.
  */
 export const TransferLeaderResponseSchema: GenMessage<TransferLeaderResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 35);
+  messageDesc(file_reckon_v1_cluster, 36);
 
 /**
  * @generated from message reckon.v1.SetLogLevelRequest
@@ -1501,7 +1569,7 @@ export type SetLogLevelRequest = Message<"reckon.v1.SetLogLevelRequest"> & {
  * Use `create(SetLogLevelRequestSchema)` to create a new message.
  */
 export const SetLogLevelRequestSchema: GenMessage<SetLogLevelRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 36);
+  messageDesc(file_reckon_v1_cluster, 37);
 
 /**
  * @generated from message reckon.v1.SetLogLevelResponse
@@ -1520,7 +1588,7 @@ export type SetLogLevelResponse = Message<"reckon.v1.SetLogLevelResponse"> & {
  * Use `create(SetLogLevelResponseSchema)` to create a new message.
  */
 export const SetLogLevelResponseSchema: GenMessage<SetLogLevelResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 37);
+  messageDesc(file_reckon_v1_cluster, 38);
 
 /**
  * @generated from message reckon.v1.RaiseFeatureLevelRequest
@@ -1533,7 +1601,7 @@ export type RaiseFeatureLevelRequest = Message<"reckon.v1.RaiseFeatureLevelReque
  * Use `create(RaiseFeatureLevelRequestSchema)` to create a new message.
  */
 export const RaiseFeatureLevelRequestSchema: GenMessage<RaiseFeatureLevelRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 38);
+  messageDesc(file_reckon_v1_cluster, 39);
 
 /**
  * @generated from message reckon.v1.RaiseFeatureLevelResponse
@@ -1552,7 +1620,7 @@ export type RaiseFeatureLevelResponse = Message<"reckon.v1.RaiseFeatureLevelResp
  * Use `create(RaiseFeatureLevelResponseSchema)` to create a new message.
  */
 export const RaiseFeatureLevelResponseSchema: GenMessage<RaiseFeatureLevelResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 39);
+  messageDesc(file_reckon_v1_cluster, 40);
 
 /**
  * @generated from message reckon.v1.CheckpointRequest
@@ -1572,7 +1640,7 @@ export type CheckpointRequest = Message<"reckon.v1.CheckpointRequest"> & {
  * Use `create(CheckpointRequestSchema)` to create a new message.
  */
 export const CheckpointRequestSchema: GenMessage<CheckpointRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 40);
+  messageDesc(file_reckon_v1_cluster, 41);
 
 /**
  * @generated from message reckon.v1.CheckpointResponse
@@ -1598,7 +1666,7 @@ export type CheckpointResponse = Message<"reckon.v1.CheckpointResponse"> & {
  * Use `create(CheckpointResponseSchema)` to create a new message.
  */
 export const CheckpointResponseSchema: GenMessage<CheckpointResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 41);
+  messageDesc(file_reckon_v1_cluster, 42);
 
 /**
  * @generated from message reckon.v1.FenceRequest
@@ -1638,7 +1706,7 @@ export type FenceRequest = Message<"reckon.v1.FenceRequest"> & {
  * Use `create(FenceRequestSchema)` to create a new message.
  */
 export const FenceRequestSchema: GenMessage<FenceRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 42);
+  messageDesc(file_reckon_v1_cluster, 43);
 
 /**
  * @generated from message reckon.v1.FenceResponse
@@ -1651,7 +1719,7 @@ export type FenceResponse = Message<"reckon.v1.FenceResponse"> & {
  * Use `create(FenceResponseSchema)` to create a new message.
  */
 export const FenceResponseSchema: GenMessage<FenceResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 43);
+  messageDesc(file_reckon_v1_cluster, 44);
 
 /**
  * @generated from message reckon.v1.RecoverRequest
@@ -1689,7 +1757,7 @@ export type RecoverRequest = Message<"reckon.v1.RecoverRequest"> & {
  * Use `create(RecoverRequestSchema)` to create a new message.
  */
 export const RecoverRequestSchema: GenMessage<RecoverRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 44);
+  messageDesc(file_reckon_v1_cluster, 45);
 
 /**
  * @generated from message reckon.v1.RecoverResponse
@@ -1708,7 +1776,7 @@ export type RecoverResponse = Message<"reckon.v1.RecoverResponse"> & {
  * Use `create(RecoverResponseSchema)` to create a new message.
  */
 export const RecoverResponseSchema: GenMessage<RecoverResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 45);
+  messageDesc(file_reckon_v1_cluster, 46);
 
 /**
  * @generated from message reckon.v1.SetAsideRequest
@@ -1734,7 +1802,7 @@ export type SetAsideRequest = Message<"reckon.v1.SetAsideRequest"> & {
  * Use `create(SetAsideRequestSchema)` to create a new message.
  */
 export const SetAsideRequestSchema: GenMessage<SetAsideRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 46);
+  messageDesc(file_reckon_v1_cluster, 47);
 
 /**
  * @generated from message reckon.v1.SetAsideResponse
@@ -1753,7 +1821,7 @@ export type SetAsideResponse = Message<"reckon.v1.SetAsideResponse"> & {
  * Use `create(SetAsideResponseSchema)` to create a new message.
  */
 export const SetAsideResponseSchema: GenMessage<SetAsideResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 47);
+  messageDesc(file_reckon_v1_cluster, 48);
 
 /**
  * @generated from message reckon.v1.ReadFencedRequest
@@ -1779,7 +1847,7 @@ export type ReadFencedRequest = Message<"reckon.v1.ReadFencedRequest"> & {
  * Use `create(ReadFencedRequestSchema)` to create a new message.
  */
 export const ReadFencedRequestSchema: GenMessage<ReadFencedRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 48);
+  messageDesc(file_reckon_v1_cluster, 49);
 
 /**
  * @generated from message reckon.v1.ReadFencedResponse
@@ -1805,7 +1873,7 @@ export type ReadFencedResponse = Message<"reckon.v1.ReadFencedResponse"> & {
  * Use `create(ReadFencedResponseSchema)` to create a new message.
  */
 export const ReadFencedResponseSchema: GenMessage<ReadFencedResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 49);
+  messageDesc(file_reckon_v1_cluster, 50);
 
 /**
  * @generated from message reckon.v1.ListSetAsideRequest
@@ -1818,7 +1886,7 @@ export type ListSetAsideRequest = Message<"reckon.v1.ListSetAsideRequest"> & {
  * Use `create(ListSetAsideRequestSchema)` to create a new message.
  */
 export const ListSetAsideRequestSchema: GenMessage<ListSetAsideRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 50);
+  messageDesc(file_reckon_v1_cluster, 51);
 
 /**
  * @generated from message reckon.v1.ListSetAsideResponse
@@ -1842,7 +1910,7 @@ export type ListSetAsideResponse = Message<"reckon.v1.ListSetAsideResponse"> & {
  * Use `create(ListSetAsideResponseSchema)` to create a new message.
  */
 export const ListSetAsideResponseSchema: GenMessage<ListSetAsideResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 51);
+  messageDesc(file_reckon_v1_cluster, 52);
 
 /**
  * @generated from message reckon.v1.SetAsideFolder
@@ -1866,7 +1934,7 @@ export type SetAsideFolder = Message<"reckon.v1.SetAsideFolder"> & {
  * Use `create(SetAsideFolderSchema)` to create a new message.
  */
 export const SetAsideFolderSchema: GenMessage<SetAsideFolder> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 52);
+  messageDesc(file_reckon_v1_cluster, 53);
 
 /**
  * @generated from message reckon.v1.DeleteSetAsideRequest
@@ -1890,7 +1958,7 @@ export type DeleteSetAsideRequest = Message<"reckon.v1.DeleteSetAsideRequest"> &
  * Use `create(DeleteSetAsideRequestSchema)` to create a new message.
  */
 export const DeleteSetAsideRequestSchema: GenMessage<DeleteSetAsideRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 53);
+  messageDesc(file_reckon_v1_cluster, 54);
 
 /**
  * @generated from message reckon.v1.DeleteSetAsideResponse
@@ -1909,7 +1977,7 @@ export type DeleteSetAsideResponse = Message<"reckon.v1.DeleteSetAsideResponse">
  * Use `create(DeleteSetAsideResponseSchema)` to create a new message.
  */
 export const DeleteSetAsideResponseSchema: GenMessage<DeleteSetAsideResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 54);
+  messageDesc(file_reckon_v1_cluster, 55);
 
 /**
  * @generated from message reckon.v1.HoldsRequest
@@ -1944,7 +2012,7 @@ export type HoldsRequest = Message<"reckon.v1.HoldsRequest"> & {
  * Use `create(HoldsRequestSchema)` to create a new message.
  */
 export const HoldsRequestSchema: GenMessage<HoldsRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 55);
+  messageDesc(file_reckon_v1_cluster, 56);
 
 /**
  * @generated from message reckon.v1.HoldsResponse
@@ -1963,7 +2031,7 @@ export type HoldsResponse = Message<"reckon.v1.HoldsResponse"> & {
  * Use `create(HoldsResponseSchema)` to create a new message.
  */
 export const HoldsResponseSchema: GenMessage<HoldsResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 56);
+  messageDesc(file_reckon_v1_cluster, 57);
 
 /**
  * @generated from message reckon.v1.HoldingsRequest
@@ -1976,7 +2044,7 @@ export type HoldingsRequest = Message<"reckon.v1.HoldingsRequest"> & {
  * Use `create(HoldingsRequestSchema)` to create a new message.
  */
 export const HoldingsRequestSchema: GenMessage<HoldingsRequest> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 57);
+  messageDesc(file_reckon_v1_cluster, 58);
 
 /**
  * @generated from message reckon.v1.HoldingsResponse
@@ -2012,7 +2080,7 @@ export type HoldingsResponse = Message<"reckon.v1.HoldingsResponse"> & {
  * Use `create(HoldingsResponseSchema)` to create a new message.
  */
 export const HoldingsResponseSchema: GenMessage<HoldingsResponse> = /*@__PURE__*/
-  messageDesc(file_reckon_v1_cluster, 58);
+  messageDesc(file_reckon_v1_cluster, 59);
 
 /**
  * @generated from enum reckon.v1.Role
