@@ -1710,8 +1710,8 @@ spec:
                 properties:
                   acceptIncomplete:
                     description: |-
-                      If true, a point is restored although it may lack requested events, as for a `time` between two backups.
-                      `status.restored.notices` says what it lacks. Otherwise the restore of such a point fails.
+                      If true, a point is restored although it may lack requested events, as for a `time` between two backups, or
+                      although its master key is missing. `status.restored.notices` says what it lacks. Otherwise such a restore fails.
                     nullable: true
                     type: boolean
                   backupID:
@@ -3215,8 +3215,8 @@ spec:
                     properties:
                       acceptIncomplete:
                         description: |-
-                          If true, a point is restored although it may lack requested events, as for a `time` between two backups.
-                          `status.restored.notices` says what it lacks. Otherwise the restore of such a point fails.
+                          If true, a point is restored although it may lack requested events, as for a `time` between two backups, or
+                          although its master key is missing. `status.restored.notices` says what it lacks. Otherwise such a restore fails.
                         nullable: true
                         type: boolean
                       backupID:
@@ -3335,6 +3335,12 @@ spec:
                       - Leader
                       - Follower
                       - Learner
+                      type: string
+                    scrubbedAt:
+                      description: |-
+                        When the member last completed a scrub, which reads all its files to find damage. Absent if it has completed
+                        none, or did not answer.
+                      format: date-time
                       type: string
                     version:
                       description: The member's version. Absent if it did not answer.
@@ -3463,6 +3469,12 @@ spec:
                           - Leader
                           - Follower
                           - Learner
+                          type: string
+                        scrubbedAt:
+                          description: |-
+                            When the member last completed a scrub, which reads all its files to find damage. Absent if it has completed
+                            none, or did not answer.
+                          format: date-time
                           type: string
                         version:
                           description: The member's version. Absent if it did not answer.
