@@ -38,6 +38,7 @@ impl BufferedEvent {
         };
         let page: Vec<_> = page.into_iter().map(|it| it.map(keep)).collect();
         let bytes = page.iter().map(|it| bytes_of(&it.event)).sum();
+        budget.count_turnover(whole_bytes.saturating_sub(bytes));
         let share = Arc::new(budget.charge(Part::Buffers, bytes));
         page.into_iter().map(move |offered| {
             let whole_bytes = offered.weight;

@@ -90,6 +90,13 @@ impl MemoryMonitor {
                 // A member counts the data that arrives only after its first check.
                 Ok(()) = member.changed() => {}
                 () = self.wait_for_due_check() => {}
+                () = self.shared.node.environment().budget.wait_for_turnover() => {
+                    // Readers can fill the rest faster than the memory is returned.
+                    let usage = self.shared.node.environment().memory.usage();
+                    if usage.is_ok_and(|usage| usage.used > usage.total / 2) {
+                        self.release().await;
+                    }
+                }
             }
         }
     }

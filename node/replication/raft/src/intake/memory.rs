@@ -23,7 +23,7 @@ pub struct MemoryGate {
     /// Followers under pressure, each with the time of its last report.
     followers: Mutex<BTreeMap<u64, (Pressure, Instant)>>,
     line: Line,
-    /// Bytes of entries and pages since the last check.
+    /// Bytes of entries since the last check.
     taken_bytes: AtomicU64,
     /// The next check is due after this many of them. 0: there was no check yet.
     check_after_bytes: AtomicU64,
@@ -55,7 +55,7 @@ impl MemoryGate {
         self.pressure.send_if_modified(|before| std::mem::replace(before, pressure) != pressure);
     }
 
-    /// Counts bytes that take memory for a while: entries, and pages for clients. Requests a check after many of them,
+    /// Counts the bytes of entries, which take memory for a while. Requests a check after many of them,
     /// because the memory could otherwise fill up between two checks.
     pub fn count_taken(&self, bytes: u64) {
         let due = self.check_after_bytes.load(Ordering::Relaxed);

@@ -16,7 +16,7 @@ use ledger::Ledger;
 pub use ledger::Part;
 use ledger::Place;
 use parking_lot::Mutex;
-use tokio::sync::oneshot;
+use tokio::sync::{Notify, oneshot};
 use tokio::time::{Instant, timeout};
 
 use crate::limits;
@@ -53,12 +53,22 @@ struct Accounts {
     /// By the ids of their shares.
     calls: BTreeMap<u64, (Part, Weak<dyn Call>)>,
     examined_at: Option<Instant>,
+    /// The bytes that were read or received since `much_used` was last notified.
+    turnover: usize,
+    much_used: Arc<Notify>,
 }
 
 impl Budget {
     pub fn new(bytes: u64) -> Self {
         let ledger = Ledger::new(usize::try_from(bytes).unwrap_or(usize::MAX));
-        let accounts = Accounts { ledger, last_id: 0, calls: BTreeMap::new(), examined_at: None };
+        let accounts = Accounts {
+            ledger,
+            last_id: 0,
+            calls: BTreeMap::new(),
+            examined_at: None,
+            turnover: 0,
+            much_used: Arc::default(),
+        };
         Self(Arc::new(Mutex::new(accounts)))
     }
 
@@ -87,6 +97,17 @@ impl Budget {
         self.take_if(part, bytes, None, |_| true).expect("the condition holds")
     }
 
+    /// Counts bytes that were read, and take no share.
+    pub fn count_turnover(&self, bytes: usize) {
+        self.0.lock().count_turnover(bytes);
+    }
+
+    /// Returns after clients have used many bytes. The allocator keeps freed memory for seconds, which no share covers.
+    pub async fn wait_for_turnover(&self) {
+        let much_used = Arc::clone(&self.0.lock().much_used);
+        much_used.notified().await;
+    }
+
     fn take_if(
         &self,
         part: Part,
@@ -95,6 +116,9 @@ impl Budget {
         condition: impl FnOnce(&Ledger<Waiter>) -> bool,
     ) -> Option<Share> {
         let mut accounts = self.0.lock();
+        if !matches!(part, Part::Streams | Part::Reads) {
+            accounts.count_turnover(bytes);
+        }
         if !condition(&accounts.ledger) {
             return None;
         }
@@ -152,6 +176,14 @@ impl Budget {
 }
 
 impl Accounts {
+    fn count_turnover(&mut self, bytes: usize) {
+        self.turnover = self.turnover.saturating_add(bytes);
+        if self.turnover >= self.ledger.capacity(Part::Ahead).max(limits::TURNOVER_BYTES_MIN) {
+            self.turnover = 0;
+            self.much_used.notify_one();
+        }
+    }
+
     fn serve_line(&mut self) {
         while let Some((id, (serve, call))) = self.ledger.serve_next() {
             self.calls.extend(call.map(|call| (id, (Part::Pages, call))));

@@ -22,6 +22,8 @@ pub const ANSWER_OF_WRITES_BYTES_MAX: usize = 256 << 10;
 pub const STALL_BESIDE_LINE_MAX: Duration = Duration::from_secs(5);
 /// Time between two searches for such calls.
 pub const STALL_SEARCH_INTERVAL: Duration = Duration::from_millis(500);
+/// The memory usage is checked after clients have used a sixth of the budget, but at least so many bytes.
+pub const TURNOVER_BYTES_MIN: usize = 4 << 20;
 /// A request above this size takes a share, and is measured before it is decoded.
 pub const SMALL_REQUEST_BYTES_MAX: usize = 64 << 10;
 /// Most memory for the structures of one decoded request. The largest append with 64 tags on each event needs 23 MB.

@@ -6,7 +6,7 @@ use std::time::Duration;
 pub const MEMORY_INTERVAL_MS_MIN: u64 = 100;
 /// Longest time between two checks of the memory usage, in milliseconds. Memory can fill up in less.
 pub const MEMORY_INTERVAL_MS_MAX: u64 = 60_000;
-/// The memory usage is also checked when the entries and pages since the last check would fill one part in this many of
+/// The memory usage is also checked when the entries since the last check would fill one part in this many of
 /// the memory limit.
 pub const MEMORY_CHECK_PART: u64 = 16;
 /// Lowest threshold of the level `elevated`, in percent of the memory limit.

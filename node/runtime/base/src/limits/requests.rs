@@ -77,8 +77,8 @@ pub const CONNECTION_STREAMS_MAX: u32 = connection::CALLS_MAX;
 /// Unread bytes of requests on one client connection: the windows of four calls, so that a call that the node has
 /// stopped reading blocks no other.
 pub const CLIENT_WINDOW_BYTES: u32 = 4 << 20;
-/// Unread bytes of the answers to one forwarded call. Each slow consumer on a follower takes this much memory.
-pub const FORWARD_WINDOW_BYTES: u32 = 512 << 10;
+/// Unread bytes of the answers to one forwarded call. Each consumer on a follower takes a share of this size.
+pub const FORWARD_WINDOW_BYTES: u32 = 128 << 10;
 /// Time that a client has to receive a message that takes memory. After it, the call may be ended.
 pub const READ_STALL_MAX: Duration = Duration::from_secs(30);
 /// Time after which a long scan reports its position: by a part of a count, or by a batch without events.

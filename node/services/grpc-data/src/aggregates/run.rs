@@ -146,7 +146,6 @@ impl Run<'_> {
             });
             let Some(next) = next else { return adding.await };
             let memory = self.member.intake().memory();
-            memory.count_taken(limits::READ_PAGE_BYTES_MAX as u64);
             let ahead = self.holder.try_take(Part::Ahead, limits::READ_PAGE_BYTES_MAX);
             let ahead = ahead.filter(|_| memory.pressure().reads_ahead());
             let (added, following) = if ahead.is_some() {

@@ -195,7 +195,6 @@ impl<E: EventForm> LongRead<E> {
 
     fn begin(&self, at: u64, room: Room) -> ReadAhead<Result<SentPage<E>, Status>> {
         let PageSource { member, lane, limit, read, .. } = &self.source;
-        member.intake().memory().count_taken(room.bytes_max as u64);
         let room = within_limit(room, *limit);
         let read = Arc::clone(read);
         ReadAhead::start(member, *lane, move |reader| read(reader, at, &room))

@@ -4,10 +4,9 @@
 use std::hash::{BuildHasher as _, RandomState};
 use std::sync::{Arc, LazyLock};
 
-use futures::{FutureExt as _, Stream, StreamExt as _, stream};
-use prost::Message as _;
+use futures::{FutureExt as _, Stream, StreamExt as _, TryStreamExt as _, stream};
 use reckon_api::{Reason, v1};
-use reckon_base::budget::{Holder, Share};
+use reckon_base::budget::{Holder, Part, Share};
 use reckon_base::{limits, task};
 use reckon_delivery::buffered::BufferedEvent;
 use reckon_delivery::dispatch::{ConsumerId, Delivery, Demand};
@@ -19,18 +18,20 @@ use reckon_requests::decide::Arrival;
 use reckon_requests::forward::{Leader, Route, deadline_exceeded};
 use reckon_requests::guard::Permit;
 use reckon_requests::silence::with_repetitions;
-use reckon_requests::{forward, level, wire};
+use reckon_requests::{budgeted, forward, level, wire};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
-use tonic::{Code, Request, Response, Status, Streaming};
+use tonic::{Code, Request, Status, Streaming};
+use tower::ServiceExt as _;
 use v1::consume_request::Message as FromConsumer;
 use v1::consume_response::Message as ToConsumer;
+use v1::subscriptions_client::SubscriptionsClient;
 
 use super::SubscriptionsService;
 use super::converter::DeliveryConverter;
 use super::definitions::find;
 use super::lease::{ConsumerLease, Messages};
-use super::on_leader::{Leading, client};
+use super::on_leader::Leading;
 use super::pulse::{before_silence, with_pulses};
 use crate::stall_guard::{StallGuard, end_with};
 
@@ -108,7 +109,8 @@ impl SubscriptionsService {
             let asking = async {
                 let mut asked = Request::new(messages);
                 forward::mark_forwarded(&mut asked);
-                client(leader.channel.clone()).consume(asked).await
+                let channel = leader.channel.clone().map_response(budgeted::withhold_body);
+                SubscriptionsClient::new(channel).consume(asked).await
             };
             let Ok(asked) = tokio::time::timeout_at(arrival.deadline, asking).await else {
                 return Ok(Err(deadline_exceeded()));
@@ -118,12 +120,17 @@ impl SubscriptionsService {
         let route = Route::new(forwarder, &member, arrival);
         loop {
             if let Some((rest, answer)) = route.forward_with(attempt).await? {
+                let bytes = limits::FORWARD_WINDOW_BYTES as usize;
+                let budget = self.admission.budget();
+                let window = budgeted::admit(budget, Part::Streams, bytes, "forwarded consumers")?;
                 // The leader must release the consumer even if the client leaves its half of the call open.
                 let own = Arc::clone(&member);
                 let stall = async move { own.advance().wait_for_stall(|_| true).await };
                 let _ = rest.send(Messages::new(requests.take_until(stall)));
-                let answers =
-                    forward_answers(slot, holder, answer.map_err(|status| leader_status(&status))?);
+                let answer = answer.map_err(|status| leader_status(&status))?;
+                let answers = budgeted::receive_in_turns(answer, holder);
+                let answers = answers.map_err(|status| leader_status(&status));
+                let answers = hold_slot(slot, hold_slot(window, answers));
                 return Ok(stalls.guard(end_with(answers, leader_change(&member))));
             }
             let refused = match self.attach(&member, open, arrival.deadline).await {
@@ -357,27 +364,6 @@ fn forward_requests(
             .take_while(|request| std::future::ready(request.is_some()))
             .filter_map(|it| async { it })
     })
-}
-
-/// Returns the leader's answers for the consumer.
-fn forward_answers(
-    slot: Share,
-    holder: Holder,
-    answer: Response<Streaming<v1::ConsumeResponse>>,
-) -> Pages<v1::ConsumeResponse> {
-    let answers = answer.into_inner().then(move |answer| {
-        let holder = holder.clone();
-        async move {
-            let answer = answer.map_err(|status| leader_status(&status))?;
-            let bytes = answer.encoded_len();
-            if bytes > limits::SMALL_PAGE_BYTES_MAX {
-                // The encoded answer takes over this share.
-                drop(holder.take(bytes).await);
-            }
-            Ok(answer)
-        }
-    });
-    hold_slot(slot, answers)
 }
 
 /// The end of a forwarded consumer after an election. A replaced leader may never end the call.

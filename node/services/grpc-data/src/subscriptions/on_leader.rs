@@ -1,8 +1,6 @@
 //! Executes calls about subscriptions on the leader. Other nodes forward them, because only the leader has the current
 //! progress of subscriptions.
 
-use reckon_api::v1::subscriptions_client::SubscriptionsClient;
-use reckon_base::limits;
 use reckon_delivery::emitter::EmitterHandle;
 use reckon_engine::engine::{Command, Outcome, SubscriptionCommand};
 use reckon_raft::proposer::{ProposeError, Proposer};
@@ -12,7 +10,6 @@ use reckon_requests::outcome_or_status;
 use reckon_requests::refusals::OrStatus as _;
 use reckon_requests::stall::{self, GaveUp};
 use tonic::Status;
-use tonic::transport::Channel;
 
 use super::SubscriptionsService;
 
@@ -80,11 +77,4 @@ impl SubscriptionsService {
         let changed = changed.map_err(|_elapsed| deadline_exceeded())?;
         outcome_or_status(changed.unwrap_or(Err(ProposeError::Unknown)))
     }
-}
-
-/// Creates a client of this service on the leader.
-pub(super) fn client(channel: Channel) -> SubscriptionsClient<Channel> {
-    SubscriptionsClient::new(channel)
-        .max_decoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
-        .max_encoding_message_size(limits::CLIENT_MESSAGE_BYTES_MAX)
 }

@@ -20,7 +20,7 @@ use tonic::body::Body;
 use super::decoded::{Protocol, measure};
 
 /// A flag, and the length of the message.
-const HEADER_BYTES: usize = 5;
+pub(super) const HEADER_BYTES: usize = 5;
 
 pub(super) struct Inlet {
     body: Body,
@@ -159,7 +159,7 @@ impl HttpBody for Inlet {
 }
 
 /// The length of the message that these bytes begin with.
-fn length(framed: &[u8]) -> Option<usize> {
+pub(super) fn length(framed: &[u8]) -> Option<usize> {
     usize::try_from(framed.get(1..HEADER_BYTES)?.get_u32()).ok()
 }
 

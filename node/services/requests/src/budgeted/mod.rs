@@ -4,6 +4,7 @@
 mod decoded;
 mod inlet;
 mod outlet;
+mod relayed;
 mod streamed;
 
 use std::convert::Infallible;
@@ -18,6 +19,7 @@ use outlet::Outlet;
 use reckon_api::Reason;
 use reckon_api::calls::server::HttpAnswer;
 use reckon_base::budget::{Budget, Call, Part, Share};
+pub use relayed::{receive_in_turns, withhold_body};
 pub use streamed::{hand_over, hand_over_pages};
 use tonic::Status;
 use tonic::body::Body;
@@ -63,7 +65,7 @@ where
         let answering = self.server.call(Request::from_parts(head, Body::new(inlet)));
         Box::pin(answering.map_ok(move |mut response| {
             request_shares.lock().clear();
-            let handed_over = streamed::take_body(&mut response);
+            let handed_over = streamed::take_body(response.extensions_mut());
             response.map(|body| outlet.open(handed_over.unwrap_or(body), holder))
         }))
     }

@@ -7,7 +7,7 @@ use std::task::{Poll, ready};
 use bytes::Bytes;
 use futures::stream::{self, BoxStream};
 use futures::{Stream as _, StreamExt as _};
-use http::HeaderMap;
+use http::{Extensions, HeaderMap};
 use http_body::Frame;
 use http_body_util::StreamBody;
 use parking_lot::Mutex;
@@ -31,8 +31,12 @@ pub fn hand_over_pages<T: Encode>(response: Response<Pages<Vec<T>>>) -> Response
     replace(response, |page| page.into_iter().map(outgoing).collect())
 }
 
-pub(super) fn take_body(response: &mut http::Response<Body>) -> Option<Body> {
-    response.extensions_mut().remove::<HandedOver>()?.0.lock().take()
+pub(super) fn put_body(extensions: &mut Extensions, body: Body) {
+    extensions.insert(HandedOver(Arc::new(Mutex::new(Some(body)))));
+}
+
+pub(super) fn take_body(extensions: &mut Extensions) -> Option<Body> {
+    extensions.remove::<HandedOver>()?.0.lock().take()
 }
 
 fn replace<P: 'static, T: Send + 'static>(
@@ -41,7 +45,7 @@ fn replace<P: 'static, T: Send + 'static>(
 ) -> Response<Pages<T>> {
     let (metadata, pages, mut extensions) = response.into_parts();
     let body = encode(pages.map(move |page| page.map(messages_of)).boxed());
-    extensions.insert(HandedOver(Arc::new(Mutex::new(Some(body)))));
+    put_body(&mut extensions, body);
     Response::from_parts(metadata, stream::empty().boxed(), extensions)
 }
 
