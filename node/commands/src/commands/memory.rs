@@ -111,6 +111,7 @@ fn print(answers: &[Answer], output: &mut Output) -> Result<(), Failure> {
             "UNSEALED",
             "BLOCK CACHE",
             "LOG CACHE",
+            "CLIENTS",
         ];
         output.table(&header, &header[3..], rows)?;
     }
@@ -142,6 +143,7 @@ fn row(endpoint: &str, stats: &v1::MemoryStats) -> Vec<String> {
         part("overlay"),
         part("block_cache"),
         part("log_cache"),
+        part("clients"),
     ]
 }
 
@@ -175,7 +177,7 @@ mod tests {
             .collect();
         assert_eq!(
             lines[1],
-            "a:7430 critical 2023-11-14T22:13:20.123Z 240 MiB 256 MiB 93 % 32 MiB 8 MiB 0 MiB"
+            "a:7430 critical 2023-11-14T22:13:20.123Z 240 MiB 256 MiB 93 % 32 MiB 8 MiB 0 MiB 0 MiB"
         );
         assert_eq!(lines[2], "a:7430 refuses appends until memory is free");
         assert!(lines[3].contains("b cannot be asked"), "{text}");

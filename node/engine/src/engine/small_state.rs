@@ -19,7 +19,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 use super::holds::Claim;
 use super::import::Imported;
 use super::incarnation::Incarnation;
-use super::keys::{KeyState, OriginLocation};
+use super::keys::{KeyState, Keys, OriginLocation};
 use super::level::FeatureLevel;
 use super::links::Links;
 use super::outcome::Outcome;
@@ -193,16 +193,18 @@ pub fn with_inherited_locations(state: &[u8], urls: Vec<String>) -> Result<Bytes
     Ok(state.encode())
 }
 
-/// Records where the origin of a restored store has backups, so that erasures examine them.
+/// Records where the origin of a restored store has backups, so that erasures examine them: at the locations in its
+/// state `source`, and at that of the restore.
 pub fn with_origin_locations(
     state: &[u8],
     cluster_id: &str,
-    urls: Vec<String>,
+    source: &[u8],
+    restored_url: String,
 ) -> Result<Bytes, CorruptState> {
+    let urls = Keys::of_state(source)?.locations().into_iter().chain([restored_url]);
     let mut state = SmallState::decode(state)?;
-    let sealed_us = state.epoch_us;
-    let entry = |url| OriginLocation { url, cluster_id: cluster_id.to_owned(), sealed_us };
-    state.keys.inherit_locations(urls.into_iter().map(|url| entry(url).to_string()).collect());
+    let entry = |url| OriginLocation { url, cluster_id: cluster_id.to_owned() };
+    state.keys.inherit_locations(urls.map(|url| entry(url).to_string()).collect());
     Ok(state.encode())
 }
 

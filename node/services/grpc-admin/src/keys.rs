@@ -59,9 +59,13 @@ leader_handlers! {
     forget_location(ForgetLocationRequest) -> ForgetLocationResponse => {
         wire::check_key_location(&request.url)?;
         let mut changed = false;
-        let spellings = location::spellings(&leading.member, &request.url).await;
-        let origins = location::origin_entries(&leading.member, &request.url).await;
-        for url in spellings.into_iter().chain(origins).chain([request.url]) {
+        let mut entries = location::origin_entries(&leading.member, &request.url).await;
+        // The store's own backups at the location of its origin are only forgotten by a second call.
+        if entries.is_empty() {
+            entries = location::spellings(&leading.member, &request.url).await;
+            entries.push(request.url);
+        }
+        for url in entries {
             changed |= this.change(&leading, KeyCommand::ForgetLocation(url)).await?;
         }
         Ok(v1::ForgetLocationResponse { changed })

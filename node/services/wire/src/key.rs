@@ -157,7 +157,8 @@ pub fn key_refusal(refusal: &KeyRefusal) -> Status {
 
 pub fn key_not_found(name: &str) -> Status {
     let message = format!(
-        "there is no key {:?}; only events that were appended under a rule have a key",
+        "there is no key {:?}; only events that were appended under a rule have a key. To erase one that only \
+         earlier backups have, first append an event to its stream",
         shortened(name)
     );
     Reason::KeyNotFound.status(message, [("key", name)])

@@ -29,7 +29,7 @@ async fn restore_stops_sink_only_after_a_loss() {
     // The new event has a position that the sink has passed.
     let second = restore(&location, "second").await;
     run(&second.nodes[0], "append user-3 --type Ordered --data 3");
-    run(&second.nodes[0], "erase --stream user-1 --yes");
+    run(&second.nodes[0], "erase --stream user-1 --yes --accept-uncovered");
     fixture.catch_up_with(&second, "orders").await.unwrap();
     fixture.assert_equals_export(&second).await;
     assert_fails(fixture.catch_up("orders").await, &["HistoryChanged"]);
@@ -40,7 +40,7 @@ async fn restore_stops_sink_only_after_a_loss() {
     // Another removal takes the position of the lost one.
     let third = restore(&format!("{location}-2"), "third").await;
     run(&third.nodes[0], "stream delete user-1 --yes");
-    run(&third.nodes[0], "erase --stream user-3 --yes");
+    run(&third.nodes[0], "erase --stream user-3 --yes --accept-uncovered");
     assert_fails(fixture.catch_up_with(&third, "orders").await, &["HistoryChanged"]);
     assert_eq!(
         fixture.database.query("SELECT count(*), count(data) FROM model.events").await,

@@ -105,9 +105,11 @@ def test_process_from_before_the_move_writes_afterwards(start, mover):
     with pytest.raises(DataError, match="has not assigned"):
         pull(recorder, 6)
     with ThreadPoolExecutor() as threads, recorder.subscribe(6) as subscription:
-        followed = threads.submit(lambda: [next(subscription).id for _ in range(3)])
+        followed = None
         for ids in ((5, 6, 7), (8,)):
             mover.move(*ids)
+            # Before the first move, the subscription would fail like `pull`.
+            followed = followed or threads.submit(lambda: [next(subscription).id for _ in range(3)])
             for write in (
                 lambda: recorder.insert_events(make_events(uuid4(), 1)),
                 lambda: recorder.insert_tracking(Tracking("Shop", 1)),

@@ -218,7 +218,7 @@ fn print_promoted(promoted: v1::PromotedStore, output: &mut Output) -> Result<()
         output.notice("the source is not closed until this node can write to its location: keep its clients away")?;
     }
     output.notice(
-        "erasures in the new store do not reach the source, and its backups only at the locations of the new one: `reckon backup tidy` deletes them",
+        "erasures in the new store do not reach the source, only its backups: `reckon backup tidy` deletes them",
     )?;
     if output.is_json() {
         return output.json(&Printed {

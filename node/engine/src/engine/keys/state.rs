@@ -70,9 +70,9 @@ impl KeyState {
         self.summary.locations = Arc::new(origins.iter().map(ToString::to_string).collect());
     }
 
-    /// Registers the locations of predecessors or origins, unless these had no keys.
+    /// Registers the locations of predecessors or origins, unless these did not encrypt.
     pub fn inherit_locations(&mut self, urls: Vec<String>) {
-        if self.summary.has_keys() {
+        if self.summary.has_keys() || self.summary.has_rules() {
             Arc::make_mut(&mut self.summary.locations).extend(urls);
         }
     }

@@ -1,6 +1,6 @@
 //! Finds the other stores at a location whose tables have a key.
 
-use reckon_engine::encryption::KeyId;
+use reckon_engine::engine::keys::Key;
 
 use super::update_all;
 use super::versions::Versions;
@@ -13,8 +13,8 @@ use crate::repository::{Folder, Repository};
 pub enum OriginKey {
     /// The tables of this store have it.
     Live { cluster_id: String },
-    /// The location has no folder at all, so it may not be mounted, or the URL leads elsewhere now.
-    LocationEmpty,
+    /// The folder of this origin is missing. It may be moved or not mounted, or stay in old versions.
+    FolderMissing { cluster_id: String },
     /// The bucket keeps deleted objects.
     InOldVersions,
 }
@@ -24,29 +24,28 @@ impl Repository {
     /// Others are skipped without that right: the stores of one bucket often have rights only on their own.
     pub async fn find_key(
         &self,
-        key: KeyId,
+        key: &Key,
         known: &[String],
         origins: &[String],
         soft_deletion: SoftDeletion,
     ) -> Result<Option<OriginKey>, BackupError> {
         let mut keeps_versions = false;
-        let mut has_origin = false;
         for cluster_id in origins {
             let folder = self.folder(cluster_id);
-            has_origin |= folder.check_owner().await?;
-            if folder.has_live_key(key).await? {
-                return Ok(Some(OriginKey::Live { cluster_id: cluster_id.clone() }));
+            let cluster_id = cluster_id.clone();
+            if !folder.check_owner().await? {
+                return Ok(Some(OriginKey::FolderMissing { cluster_id }));
+            }
+            // The origin may have created a key of this name after the restored point.
+            if folder.has_live_key(|it| it.name == key.name).await? {
+                return Ok(Some(OriginKey::Live { cluster_id }));
             }
             keeps_versions |= folder.shows_old_versions(soft_deletion).await?;
         }
-        let folders = unless_denied(self.unnamed_folders().await)?;
-        if folders.is_empty() && !has_origin && !origins.is_empty() {
-            return Ok(Some(OriginKey::LocationEmpty));
-        }
-        for folder in folders {
+        for folder in unless_denied(self.unnamed_folders().await)? {
             let is_known =
                 known.iter().chain(origins).any(|id| self.folder(id).path == folder.path);
-            if !is_known && unless_denied(folder.has_live_key(key).await)? {
+            if !is_known && unless_denied(folder.has_live_key(|it| it.id == key.id).await)? {
                 let name = folder.path.filename().unwrap_or_default().to_owned();
                 let cluster_id = folder.read_owner().await?.map_or(name, |owner| owner.cluster_id);
                 return Ok(Some(OriginKey::Live { cluster_id }));
@@ -57,17 +56,21 @@ impl Repository {
 }
 
 impl Folder {
-    async fn has_live_key(&self, id: KeyId) -> Result<bool, BackupError> {
+    async fn has_live_key(&self, is_wanted: impl Fn(&Key) -> bool) -> Result<bool, BackupError> {
         let tables = self.all_tables().await?;
-        let found = update_all(tables.into_iter().map(|table| has_live_key(table, id))).await?;
+        let found =
+            update_all(tables.into_iter().map(|table| has_live_key(table, &is_wanted))).await?;
         Ok(found.contains(&true))
     }
 }
 
 /// No restore can use a damaged table.
-async fn has_live_key(versions: Versions<'_>, id: KeyId) -> Result<bool, BackupError> {
+async fn has_live_key(
+    versions: Versions<'_>,
+    is_wanted: &impl Fn(&Key) -> bool,
+) -> Result<bool, BackupError> {
     let Some((_, Ok(table))) = versions.newest().await? else { return Ok(false) };
-    Ok(table.keys.iter().any(|key| key.id == id && !key.is_erased()))
+    Ok(table.keys.iter().any(|key| is_wanted(key) && !key.is_erased()))
 }
 
 fn unless_denied<T: Default>(result: Result<T, BackupError>) -> Result<T, BackupError> {

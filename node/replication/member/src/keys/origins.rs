@@ -18,8 +18,7 @@ pub async fn find_key(
     let mut known: Vec<_> = predecessors.into_iter().map(|it| it.cluster_id).collect();
     known.push(member.identity().cluster_id.clone());
     let keys = member.reader().keys();
-    let mut origins = keys.origins();
-    origins.retain(|origin| key.created_us <= origin.sealed_us);
+    let origins = keys.origins();
     let mut urls = keys.locations();
     urls.extend(origins.iter().map(|origin| origin.url.clone()));
     // Only its first backup registers this one.
@@ -31,10 +30,10 @@ pub async fn find_key(
         let node = node.clone();
         let location = url.clone();
         let known = known.clone();
-        let id = key.id;
+        let key = key.clone();
         let finding = run_on_own_thread(member.offload(), move || async move {
             let soft_deletion = node.options().soft_deletion;
-            node.open_location(&location)?.find_key(id, &known, &expected, soft_deletion).await
+            node.open_location(&location)?.find_key(&key, &known, &expected, soft_deletion).await
         });
         match finding.await.transpose() {
             // The caller may accept old versions, so any other finding has precedence.

@@ -14,7 +14,6 @@ use reckon_raft::{Member, PeerNode, new_epoch, restored};
 use tokio::time::timeout;
 
 use super::{FIRST_EPOCH, FIRST_NODE_ID, Node, NodeError};
-use crate::keys::is_local;
 
 /// The action in the errors of a node that cannot save its identity or start its member.
 const BECOME_MEMBER: &str = "become a member";
@@ -141,9 +140,9 @@ impl Node {
                     })
                     .and_then(|it| with_inherited_locations(&it, locations?))
             }
-            Founding::Restore { url } => locations_of_origin(&backed_up, url).and_then(|urls| {
-                with_origin_locations(&checkpoint.state, &origin.cluster_id, urls)
-            }),
+            Founding::Restore { url } => {
+                with_origin_locations(&checkpoint.state, &origin.cluster_id, &backed_up.state, url)
+            }
         };
         checkpoint.state = inheriting.map_err(NodeError::failed(BECOME_MEMBER))?;
         checkpoint.state = with_restore_time(&checkpoint.state, now_us)
@@ -209,15 +208,4 @@ impl Node {
         assigning.await.map_err(NodeError::failed(BECOME_MEMBER))?;
         self.start_member(identity, log, false).await.map_err(NodeError::failed(BECOME_MEMBER))
     }
-}
-
-/// The URLs at which the origin of a restored store has backups with keys.
-fn locations_of_origin(origin: &Checkpoint, restored: String) -> Result<Vec<String>, CorruptState> {
-    let mut urls = Vec::from_iter(Keys::of_state(&origin.state)?.locations());
-    // A sole folder is the restored one, which may be mounted elsewhere here.
-    if matches!(&urls[..], [url] if is_local(url)) {
-        urls.clear();
-    }
-    urls.push(restored);
-    Ok(urls)
 }

@@ -210,6 +210,11 @@ impl BackupsService {
             // Before the seal, so that a refused request does not cause one. Before the registration, because a
             // location that cannot be written would make every erasure fail.
             let lineage = self.own_lineage(&member, &request.url, true).await?;
+            let keys = member.reader().keys();
+            // Before the seal too, so that a store that begins with this backup knows all its locations.
+            if keys.has_keys() && !keys.locations().contains(&request.url) {
+                register_location(&self.node, &member, &request.url).await?;
+            }
             let pin = self.seal_here(&member).await?;
             if member.reader().keys().has_keys() {
                 register_location(&self.node, &member, &request.url).await?;

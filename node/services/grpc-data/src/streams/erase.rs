@@ -148,7 +148,7 @@ async fn require_no_origin(
     let unexamined = |what: &str| {
         let message = format!(
             "the key is erased, but the backups of this store's origin cannot be examined{what}; repeat the request, \
-             or use `reckon key forget-location` if these backups are deleted"
+             or use `reckon key forget-location` if these backups are deleted, with their old versions"
         );
         Reason::ErasureIncomplete.status(message, [("key", &key.name)])
     };
@@ -166,7 +166,9 @@ async fn require_no_origin(
             Reason::DataUncovered.status(message, [("key", &key.name), ("cluster_id", &cluster_id)])
         }
         Ok(OriginKey::InOldVersions) => kept_in_versions(&key.name, &url, 0),
-        Ok(OriginKey::LocationEmpty) => unexamined(&format!(" at {url}: it has no folder")),
+        Ok(OriginKey::FolderMissing { cluster_id }) => {
+            unexamined(&format!(" at {url}: the folder {cluster_id} is missing"))
+        }
         Err(error) => unexamined(&format!(" at {url}: {error}")),
     })
 }

@@ -77,9 +77,7 @@ impl Call for Outlet {
         let Some(mut sending) = self.sending.try_lock() else { return };
         let is_stalled = |it: &mut Sending| it.passed_at.is_some_and(|at| at.elapsed() >= patience);
         if sending.take_if(is_stalled).is_some() {
-            tracing::debug!(
-                "a call is ended, because its client does not read and memory is short"
-            );
+            tracing::info!("a call is ended, because its client does not read and memory is short");
         }
     }
 }

@@ -79,22 +79,33 @@ async fn older_backup_does_not_restore_erased_data() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn erasure_fails_while_origin_is_not_mounted() {
-    let (origin, _client) = start_with_users(1, &[]).await;
+async fn erasure_examines_each_location_of_the_origin() {
+    let (origin, origin_client) = start_with_users(1, &[]).await;
+    let (_other_folder, other_url) = back_up(&origin.nodes[0]);
     let (folder, url) = back_up(&origin.nodes[0]);
-    drop(origin);
+    let origin_folder = fs::read_dir(folder.path()).unwrap().next().unwrap().unwrap().path();
     let restored = start_empty(1).await;
     restore(&restored, &url).await.unwrap();
-    drop(folder);
-    let client = restored.nodes[0].connect();
-    append(&client, "user-new", vec![event("Registered", SECRET)]).await;
-    client.erase_stream("user-new").await.expect("the origin never had this key");
-    let target = Some(v1::erase_request::Target::Key("user-1".to_owned()));
-    let request = v1::EraseRequest { target, accept_uncovered: false };
-    let answer = restored.nodes[0].streams().erase(request).await;
-    assert_eq!(refusal(answer), Some(Reason::ErasureIncomplete));
-
-    assert!(client.forget_key_location(v1::ForgetLocationRequest { url }).await.unwrap().changed);
+    let (node, client) = (&restored.nodes[0], restored.nodes[0].connect());
+    for client in [&origin_client, &client] {
+        append(client, "user-late", vec![event("Registered", SECRET)]).await;
+    }
+    for node in [&origin.nodes[0], node] {
+        reckon(node, &["backup", "create", "--to", &url]);
+    }
+    drop(origin);
+    let refused = async |name: &str| {
+        let target = Some(v1::erase_request::Target::Key(name.to_owned()));
+        refusal(node.streams().erase(v1::EraseRequest { target, accept_uncovered: false }).await)
+    };
+    let forget = async |url| client.forget_key_location(v1::ForgetLocationRequest { url }).await;
+    assert_eq!(refused("user-late").await, Some(Reason::DataUncovered));
+    fs::remove_dir_all(origin_folder).unwrap();
+    assert_eq!(refused("user-late").await, Some(Reason::ErasureIncomplete));
+    forget(url).await.unwrap();
+    assert_eq!(client.erase_stream("user-late").await.unwrap().backup_locations, 1);
+    assert_eq!(refused("user-1").await, Some(Reason::DataUncovered));
+    forget(other_url).await.unwrap();
     assert!(client.erase_stream("user-1").await.unwrap().restored);
 }
 
