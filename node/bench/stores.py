@@ -66,11 +66,11 @@ def list_builds(options: argparse.Namespace) -> list[argparse.Namespace]:
 
 
 def build_go_load(options: argparse.Namespace, name: str) -> pathlib.Path:
-    """Builds a program of this folder with the Go package, once in a run."""
+    """Builds the files of this folder that begin with the name, with the Go package, once in a run."""
     program = options.built / name
     if not program.exists():
         require_programs(go="golang")
-        command = ["go", "build", "-trimpath", "-o", program, HERE / f"{name}.go"]
+        command = ["go", "build", "-trimpath", "-o", program, *HERE.glob(f"{name}*.go")]
         subprocess.run(command, check=True, cwd=HERE.parent / "clients/go")
     return program
 
