@@ -269,13 +269,6 @@ pub const OFFLOADED_WORK_MAX: usize = 32;
 /// Pages that are prepared ahead of a slow reader.
 pub const READ_PAGES_AHEAD_MAX: usize = 2;
 
-/// Messages of a watch that are prepared ahead of a slow reader: one page of notices, so that the next page
-/// is looked up while this one is sent.
-pub const WATCH_MESSAGES_AHEAD_MAX: usize = NOTICES_PAGE_MAX;
-
-/// Watches on one node. Each watch reads the index whenever commands were applied.
-pub const WATCHES_MAX: usize = 1_024;
-
 /// Time between two index reads of a watch. Each read covers all commands applied since the last one.
 pub const WATCH_PAUSE: Duration = Duration::from_millis(20);
 

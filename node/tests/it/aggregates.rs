@@ -177,22 +177,21 @@ async fn invalid_aggregation_is_refused_with_field() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn too_many_aggregations_at_once_are_refused() {
-    let store = Store::start(1);
+async fn state_without_room_is_refused() {
+    let store = Store::start_with(1, &["limits.budget_bytes=2400000"]);
     store.ready().await;
-    // The node waits for this position until the deadline.
-    let kind = Some(v1::consistency::Kind::AtLeastPosition(u64::MAX - 1));
-    let consistency = Some(v1::Consistency { kind });
-    let events = v1::EventSelection { consistency, ..of_prefix("any") };
-    let calls = client(&store.nodes[0]);
-    let mut waiting: FuturesUnordered<_> = (0..=limits::AGGREGATIONS_MAX)
-        .map(|_| {
-            let (mut calls, request) = (calls.clone(), fold(events.clone()));
-            async move { calls.aggregate(request).await }
-        })
-        .collect();
-    let first = waiting.next().await.unwrap();
-    assert_eq!(refused(first, Reason::TooManyRequests, "limit"), "aggregations_max");
+    let node = &store.nodes[0];
+    append(node, "a", &vec!["{}"; 9 * limits::READ_PAGE_EVENTS_MAX]).await;
+    // Each keeps its set of streams while critical memory delays its pages.
+    node.use_memory(88);
+    node.cluster().check_memory(v1::CheckMemoryRequest {}).await.unwrap();
+    let mut running: FuturesUnordered<_> =
+        (0..2).map(|_| async { client(node).aggregate(fold(of_prefix("a"))).await }).collect();
+    let first = running.next().await.unwrap();
+    assert!(first.as_ref().is_err_and(|it| it.message().contains("state")), "{first:?}");
+    assert_eq!(refused(first, Reason::TooManyRequests, "limit"), "limits.budget_bytes");
+    node.use_memory(10);
+    running.next().await.unwrap().unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -66,6 +66,8 @@ pub enum Interest {
     Tags(Vec<String>),
     /// The notice about the tombstone of this stream.
     Tombstone(String),
+    /// Records that a watch may report: those that create a stream, and those of the server's own streams.
+    Notices,
 }
 
 impl Selector {

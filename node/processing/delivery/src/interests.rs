@@ -1,4 +1,4 @@
-//! Notifies followers and emitters about new records. Each of them registers an interest, and one dispatcher compares
+//! Notifies followers, watches and emitters about new records. Each of them registers an interest, and one dispatcher compares
 //! every new record once with all interests. So an append costs time only for the tasks that are interested in it,
 //! however many tasks follow other streams.
 //!
@@ -16,6 +16,7 @@ use std::sync::Arc;
 
 pub use dispatch::dispatch;
 use parking_lot::Mutex;
+use reckon_engine::engine::Recent;
 use reckon_engine::event::RecordView;
 use reckon_engine::filter::selector::Interest;
 use registry::{Registry, Round, Waiter};
@@ -47,9 +48,12 @@ impl Interests {
         self.0.lock().begin_round()
     }
 
-    fn find(&self, records: &[RecordView], round: &mut Round) {
+    fn find(&self, recent: &Recent, round: &mut Round) {
         let registry = self.0.lock();
-        for record in records {
+        if recent.creates_stream || recent.records.iter().any(RecordView::is_system) {
+            registry.find_watches(round);
+        }
+        for record in &recent.records {
             registry.find(record, round);
         }
     }

@@ -74,7 +74,6 @@ mod tests {
             ("tag", bytes(TAG_BYTES_MAX)),
             ("data of a snapshot", mebibytes(SNAPSHOT_BYTES_MAX)),
             ("metadata of a snapshot", format!("{} KiB", SNAPSHOT_METADATA_BYTES_MAX >> 10)),
-            ("watches on a node", thousands(WATCHES_MAX)),
         ] {
             let row = format!("\n| {name} | {maximum} |\n");
             assert!(page.contains(&row), "limits.md does not contain {row}");

@@ -51,9 +51,9 @@ pub fn add_services(routes: &mut ClientRoutes, pipeline: &Pipeline, options: Opt
     causation::CausationService::new(pipeline).add_to(routes);
     schemas::SchemasService::new(pipeline).add_to(routes);
     snapshots::SnapshotsService::new(pipeline).add_to(routes);
-    let streams = StreamsService::new(pipeline, archiver.clone());
-    streams.clone().add_to(routes);
     let subscriptions = SubscriptionsService::new(pipeline, subscription_health_interval);
+    let streams = StreamsService::new(pipeline, archiver.clone(), subscriptions.interests());
+    streams.clone().add_to(routes);
     let links = links::LinksService::new(pipeline, subscriptions.interests());
     links.clone().add_to(routes);
     aggregates::AggregatesService::new(pipeline, links).add_to(routes);

@@ -8,7 +8,9 @@ use reckon_api::calls::codec::Decode;
 use reckon_api::trace::TraceParent;
 use reckon_api::v1;
 use reckon_api::v1::multiplexed_item::Request;
+use reckon_base::budget::Part;
 use reckon_base::limits;
+use reckon_requests::budgeted::request_share_bytes;
 use reckon_requests::decide::Arrival;
 use reckon_requests::guard::{Demand, Permit};
 use reckon_requests::wire::Dialect;
@@ -90,6 +92,14 @@ impl ItemExecutor {
         trace: Option<TraceParent>,
         attempt: &str,
     ) -> Result<Outcome, Status> {
+        let _share = if bytes.len() > limits::UNCOUNTED_REQUEST_BYTES {
+            let budget = self.service.admission.budget();
+            let share = budget.try_take(Part::Appends, request_share_bytes(bytes.len()));
+            let Some(share) = share else { return Ok(Outcome::Declined) };
+            Some(share)
+        } else {
+            None
+        };
         let request = admit(bytes, self.append_permit.as_ref())?;
         let attempt = wire::attempt("attempt", attempt)?;
         let arrival = Arrival { forwarded: false, deadline, trace, attempt };

@@ -15,9 +15,11 @@ use reckon_base::task;
 use reckon_grpc_data::StreamsService;
 use reckon_requests::admission::Admission;
 use reckon_requests::answer::Pages;
+use reckon_requests::budgeted::Requests;
 use reckon_requests::guard::Permit;
 use reckon_requests::leader_hint::hides_leader;
 use reckon_requests::pipeline::Pipeline;
+use reckon_requests::routes::CARRIER_REQUEST_BYTES_MAX;
 use reckon_requests::serve;
 use tonic::{Request, Status, Streaming};
 
@@ -56,7 +58,7 @@ impl MultiplexerService {
             outbox,
             next_number: 0,
         };
-        task::spawn(receiver.run(request.into_inner()));
+        task::spawn(receiver.run(Requests::of(&request, CARRIER_REQUEST_BYTES_MAX)));
         Ok(responses)
     }
 }

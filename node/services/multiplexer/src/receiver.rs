@@ -6,10 +6,11 @@ use futures::stream::FuturesUnordered;
 use futures::{StreamExt as _, future};
 use reckon_api::{Reason, v1};
 use reckon_base::{limits, task};
+use reckon_requests::budgeted::Requests;
 use reckon_requests::guard::Permit;
 use reckon_requests::stall;
 use tokio::time::Instant;
-use tonic::{Status, Streaming};
+use tonic::Status;
 
 use crate::MultiplexerService;
 use crate::executor::ItemExecutor;
@@ -28,7 +29,7 @@ pub struct Receiver {
 
 impl Receiver {
     /// Runs until the client ends its requests, its permit lapses, or the node cannot serve it any more.
-    pub async fn run(mut self, mut requests: Streaming<v1::MultiplexRequest>) {
+    pub async fn run(mut self, mut requests: Requests<v1::MultiplexRequest>) {
         let node = self.service.admission.node().clone();
         let permit = self.permit.clone();
         let lapse = pin!(async {
@@ -50,7 +51,7 @@ impl Receiver {
 
     async fn receive(
         &mut self,
-        requests: &mut Streaming<v1::MultiplexRequest>,
+        requests: &mut Requests<v1::MultiplexRequest>,
     ) -> Result<(), Status> {
         let mut next = requests.message().await?;
         if next.is_some() {

@@ -8,7 +8,7 @@ use parking_lot::Mutex;
 use reckon_api::attempt::Attempt;
 use reckon_api::erased::Erased;
 use reckon_api::{Reason, v1};
-use reckon_base::budget::{Budget, Holder, Part, Share};
+use reckon_base::budget::{Budget, Fitted, Holder, Part, Share};
 use reckon_base::limits;
 use reckon_base::metrics::{Metrics, ReadConsistency, ReadKind, ReadObserved};
 use reckon_base::offload::Lane;
@@ -190,6 +190,33 @@ pub async fn wait_for_turn<T>(
             "the deadline passed while other readers used the memory of this node; retry, or set a longer deadline",
         )
     })
+}
+
+/// Reads one event or snapshot, with its size in bytes. Without room for it, waits for a turn and reads it again.
+pub async fn read_in_turn<T, F>(
+    member: &Member,
+    holder: &Holder,
+    deadline: Instant,
+    read: F,
+) -> Result<(T, Fitted), Status>
+where
+    F: Fn(&StateReader) -> Result<(T, usize), Status> + Clone + Send + 'static,
+    T: Send + 'static,
+{
+    let mut room = holder.room();
+    loop {
+        let read = read.clone();
+        let reading = read_in(Lane::Reads, member, deadline, move |reader| {
+            Ok(read(reader).map(|(found, bytes)| {
+                let (count, fitted) = room.fit(std::iter::once(bytes));
+                ((count > 0).then_some(found), fitted)
+            }))
+        });
+        match reading.await?? {
+            (Some(found), fitted) => return Ok((found, fitted)),
+            (None, fitted) => room = wait_for_turn(deadline, holder.room_after(fitted)).await?,
+        }
+    }
 }
 
 type ErasedRead = Box<dyn FnOnce(&StateReader) -> Result<Erased, ReadError> + Send>;

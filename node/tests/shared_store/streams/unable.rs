@@ -5,10 +5,8 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::time::Duration;
 
-use futures::future::join_all;
 use prost_reflect::{DynamicMessage, Value};
 use reckon_api::{Reason, v1};
-use reckon_node::limits;
 use reckon_testkit::{NodeProcess, Store, eventually};
 use tonic::Status;
 use uuid::Uuid;
@@ -321,7 +319,7 @@ pub async fn too_many_reads_at_once_are_refused() {
     })
     .await;
     for (call, answer) in send_reads_of_missing(&calls, stale()).await {
-        // Watches have their own limit.
+        // A watch takes the share of a follower stream.
         if call != "Watch" {
             expect_refusal(answer.map(|()| call), Reason::TooManyRequests);
         }
@@ -330,27 +328,14 @@ pub async fn too_many_reads_at_once_are_refused() {
 }
 
 pub async fn too_many_watches_at_once_are_refused() {
-    let store = Store::start(1);
+    let store = Store::start_with(1, &["limits.budget_bytes=1"]);
     store.ready().await;
-    let mut watches = Vec::new();
-    let status = loop {
-        assert!(watches.len() <= limits::WATCHES_MAX, "the limit on watches is not enforced");
-        let calls = Calls::from(&store.nodes[0]);
-        let opening =
-            (0..limits::WATCHES_MAX / 2).map(|_| calls.watch(v1::WatchRequest::default()));
-        let mut refusal = None;
-        for opened in join_all(opening).await {
-            match opened {
-                Ok((_, watch)) => watches.push(watch),
-                Err(status) => refusal = Some(status),
-            }
-        }
-        if let Some(status) = refusal {
-            break status;
-        }
-    };
-    expect_refusal(Err::<(), _>(status), Reason::TooManyRequests);
-    assert_eq!(watches.len(), limits::WATCHES_MAX);
+    let calls = Calls::from(&store.nodes[0]);
+    let _open = calls.watch(v1::WatchRequest::default()).await.unwrap();
+    expect_refusal(
+        calls.watch(v1::WatchRequest::default()).await.map(drop),
+        Reason::TooManyRequests,
+    );
 }
 
 pub async fn appends_are_refused_under_memory_pressure() {

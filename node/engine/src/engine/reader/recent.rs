@@ -5,6 +5,7 @@ use std::sync::Arc;
 use super::StateReader;
 use crate::engine::Engine;
 use crate::engine::head::Head;
+use crate::engine::layer::{Layer as _, Posting};
 use crate::engine::overlay::Overlay;
 use crate::event::{RecordView, StoredRecord};
 
@@ -24,6 +25,8 @@ pub enum RecentStream {
 pub struct Recent {
     pub records: Vec<RecordView>,
     pub next_position: u64,
+    /// Whether one of the records has created its stream.
+    pub creates_stream: bool,
 }
 
 impl StateReader {
@@ -83,8 +86,11 @@ impl Engine {
 fn recent_in(overlay: &Overlay, from: u64, records_max: usize) -> Recent {
     let records = overlay.records_at_or_after(from);
     let records = &records[..records.len().min(records_max)];
+    let next_position = records.last().map_or(from, StoredRecord::end_position);
+    let created = overlay.posting_from(Posting::Created, from).expect("an overlay reads no file");
     Recent {
-        next_position: records.last().map_or(from, StoredRecord::end_position),
+        next_position,
+        creates_stream: created.is_some_and(|position| position < next_position),
         records: records.iter().map(|stored| stored.record.clone()).collect(),
     }
 }

@@ -11,7 +11,7 @@ use super::change::{Change, OVERWRITE, SUM, number};
 use super::decimal::Decimal;
 use super::error::{FieldProblem, Problem};
 use super::object::Field;
-use super::{Aggregate, object, with_fields};
+use super::{Aggregate, FIELD_BYTES, object, with_fields};
 
 /// The state after some events.
 #[derive(Debug, Clone, Default)]
@@ -20,9 +20,6 @@ pub struct Fold {
     /// The size of all fields, as the limit counts it.
     bytes: usize,
 }
-
-/// The bytes that a field counts in addition to its name and value: about the memory of its entry.
-const FIELD_BYTES: usize = 100;
 
 #[derive(Debug, Clone)]
 struct State {
@@ -172,6 +169,10 @@ fn copy_into(text: &mut String, new: &str) {
 }
 
 impl Aggregate for Fold {
+    fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     fn add_event(&mut self, event: &EventView<'_>) -> Result<(), Problem> {
         with_fields(event, |fields| self.apply(fields))
     }

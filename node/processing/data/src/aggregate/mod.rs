@@ -30,10 +30,16 @@ pub use statistics::{Counts, Statistics};
 pub use stream_set::StreamSet;
 pub use sum::Sum;
 
+/// The bytes that a field counts in addition to its name and value: about the memory of its entry.
+const FIELD_BYTES: usize = 100;
+
 /// The result of aggregating some events.
 pub trait Aggregate: Clone + Send + 'static {
     /// Adds an event. After an error the aggregate is incomplete and must not be used.
     fn add_event(&mut self, event: &EventView<'_>) -> Result<(), Problem>;
+
+    /// About the memory that it uses.
+    fn bytes(&self) -> usize;
 
     /// The only field of the data that it reads. `None`: it reads all fields.
     fn only_field(&self) -> Option<&str> {

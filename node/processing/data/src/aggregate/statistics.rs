@@ -7,7 +7,7 @@ use reckon_base::limits;
 use reckon_engine::event::EventView;
 
 use super::error::Problem;
-use super::{Aggregate, with_fields};
+use super::{Aggregate, FIELD_BYTES, with_fields};
 
 /// The counts over some events.
 #[derive(Debug, Clone, Default)]
@@ -57,6 +57,11 @@ impl Counts {
 }
 
 impl Aggregate for Statistics {
+    fn bytes(&self) -> usize {
+        let bytes_of = |counts: &Counts| counts.name_bytes + counts.events.len() * FIELD_BYTES;
+        bytes_of(&self.types) + bytes_of(&self.fields)
+    }
+
     fn add_event(&mut self, event: &EventView<'_>) -> Result<(), Problem> {
         self.types.add(event.event_type);
         let counted = with_fields(event, |fields| {

@@ -32,6 +32,10 @@ impl Sum {
 }
 
 impl Aggregate for Sum {
+    fn bytes(&self) -> usize {
+        self.field.len()
+    }
+
     fn only_field(&self) -> Option<&str> {
         Some(&self.field)
     }

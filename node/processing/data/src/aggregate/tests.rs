@@ -157,9 +157,6 @@ fn documented_limits_match_the_code() {
     assert_eq!(limits::AGGREGATE_STATE_BYTES_MAX, 8 << 20);
     assert!(page.contains("truncated | 10,000 |"));
     assert_eq!(limits::STATISTICS_NAMES_MAX, 10_000);
-    let aggregations =
-        format!("concurrent aggregations on a node | {} |", limits::AGGREGATIONS_MAX);
-    assert!(page.contains(&aggregations));
     assert!(page.contains(&format!("After {} attempts", limits::AGGREGATION_ATTEMPTS_MAX)));
 }
 

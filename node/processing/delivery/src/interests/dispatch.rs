@@ -56,7 +56,7 @@ fn find_from(interests: &Interests, reader: &StateReader, from: u64, round: &mut
             recent.next_position.max(from + 1)
         }
         Some(recent) if !recent.records.is_empty() => {
-            interests.find(&recent.records, round);
+            interests.find(&recent, round);
             recent.next_position
         }
         Some(_) => next_position,

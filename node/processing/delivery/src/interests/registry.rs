@@ -20,6 +20,7 @@ pub(super) struct Registry {
     rounds: u64,
     everything: Waiters,
     everything_with_system: Waiters,
+    watches: Waiters,
     streams: ByName,
     prefixes: ByName,
     /// The length of the longest prefix that was ever registered, in bytes.
@@ -113,6 +114,7 @@ impl Registry {
         match interest {
             Interest::Everything { system: false } => Lists::All(&mut self.everything),
             Interest::Everything { system: true } => Lists::All(&mut self.everything_with_system),
+            Interest::Notices => Lists::All(&mut self.watches),
             Interest::Stream(name) => Lists::Named(&mut self.streams, std::slice::from_ref(name)),
             Interest::Prefix(prefix) => {
                 self.prefix_bytes_max = self.prefix_bytes_max.max(prefix.len());
@@ -141,7 +143,11 @@ impl Registry {
         Round { number: self.rounds, waiters: Vec::new() }
     }
 
-    /// Adds all tasks that are interested in the record.
+    pub fn find_watches(&self, round: &mut Round) {
+        round.add(&self.watches);
+    }
+
+    /// Adds all other tasks that are interested in the record.
     pub fn find(&self, record: &RecordView, round: &mut Round) {
         round.add(&self.everything_with_system);
         round.add_named(&self.streams, record.stream_id());
@@ -183,7 +189,7 @@ impl Registry {
     pub fn notify_all(&self) {
         let named = [&self.streams, &self.prefixes, &self.types, &self.tags, &self.tombstones];
         let named = named.into_iter().flat_map(HashMap::values);
-        let lists = named.chain([&self.everything, &self.everything_with_system]);
+        let lists = named.chain([&self.everything, &self.everything_with_system, &self.watches]);
         let mut waiters: Waiters = lists.flatten().cloned().collect();
         waiters.sort_unstable_by_key(|(id, _)| *id);
         for (_, waiter) in waiters {

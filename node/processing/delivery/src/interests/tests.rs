@@ -22,7 +22,7 @@ type Event = (&'static str, Vec<&'static str>);
 /// Runs one round of the dispatcher.
 fn notify(interests: &Interests, records: &[RecordView]) {
     let mut round = interests.begin_round();
-    interests.find(records, &mut round);
+    interests.find(&Recent { records: records.to_vec(), ..Recent::default() }, &mut round);
     round.finish();
 }
 
@@ -168,6 +168,22 @@ async fn dispatcher_notifies_for_applied_records_and_at_end() {
     assert!(was_notified(&wanted) && was_notified(&other));
 }
 
+#[tokio::test(start_paused = true)]
+async fn watch_is_notified_only_of_new_streams() {
+    let mut store = Store::new();
+    let interests = Interests::default();
+    tokio::spawn(dispatch(interests.clone(), store.reader(), store.progress.subscribe()));
+    let follower = interests.register(Interest::Everything { system: false });
+    let watch = interests.register(Interest::Notices);
+    follower.notified().await;
+    watch.notified().await;
+    for (stream_id, is_new) in [("a", true), ("a", false), ("b", true), ("a", false)] {
+        store.append(vec![record(stream_id, &[("t", vec![])])]);
+        follower.notified().await;
+        assert_eq!(was_notified(&watch), is_new, "{stream_id}");
+    }
+}
+
 /// The streams, types and tags of records and interests.
 const STREAMS: [&str; 4] = ["a", "b", "$a", "$b"];
 const NAMES: [&str; 3] = ["x", "y", "z"];
@@ -181,6 +197,7 @@ fn interest() -> impl Strategy<Value = Interest> {
         any::<bool>().prop_map(|system| Interest::Everything { system }),
         prop::sample::select(STREAMS.to_vec()).prop_map(|name| Interest::Stream(name.to_owned())),
         prop::sample::select(STREAMS.to_vec()).prop_map(|name| Interest::Prefix(name.to_owned())),
+        Just(Interest::Notices),
         some_names().prop_map(|some| Interest::Types(names(&some))),
         some_names().prop_map(|some| Interest::Tags(names(&some))),
     ]
@@ -197,6 +214,7 @@ fn wants(interest: &Interest, stream_id: &str, events: &[Event]) -> bool {
     match interest {
         Interest::Everything { system: with_system } => *with_system || !system,
         Interest::Tombstone(_) => false,
+        Interest::Notices => system,
         Interest::Stream(name) => name == stream_id,
         Interest::Prefix(prefix) => !system && stream_id.starts_with(prefix),
         Interest::Types(types) => {

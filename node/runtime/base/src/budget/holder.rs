@@ -2,7 +2,7 @@
 
 use std::sync::{Arc, Weak};
 
-use super::{Budget, Call, Ledger, Part, Place, Share};
+use super::{Budget, Call, Part, Place, Share};
 use crate::limits;
 
 /// Takes the shares of one call, so that the budget can end it if its client stalls. Cheap to clone.
@@ -92,18 +92,16 @@ impl Holder {
         self.budget.0.lock().calls.extend(entry);
     }
 
-    /// Counts an encoded answer, which replaces its page. `None`: it is large, and answers that have had no turn use twice
-    /// their part.
-    pub fn charge_answer(&self, bytes: usize) -> Option<Share> {
+    /// Counts an encoded answer, which replaces its page. `None`: answers that have had no turn use twice their part, and
+    /// this one may be dropped.
+    pub fn charge_answer(&self, bytes: usize, may_drop: impl FnOnce() -> bool) -> Option<Share> {
         if let Some(share) = self.try_take(Part::Ahead, bytes) {
             return Some(share);
         }
         self.budget.end_stalled_calls();
-        let is_bearable = |ledger: &Ledger<_>| {
-            bytes <= limits::ANSWER_OF_WRITES_BYTES_MAX
-                || ledger.used(Part::Pages) / 2 <= ledger.capacity(Part::Pages)
-        };
-        self.budget.take_if(Part::Pages, bytes, self.call.as_ref(), is_bearable)
+        let is_overdrawn = self.budget.used_by(Part::Pages) / 2 > self.budget.capacity(Part::Pages);
+        let is_dropped = is_overdrawn && may_drop();
+        self.budget.take_if(Part::Pages, bytes, self.call.as_ref(), |_| !is_dropped)
     }
 }
 
@@ -178,13 +176,13 @@ mod tests {
         }
     }
 
-    /// A budget whose 8 MiB for pages a stalled call holds, half of them for pages that could be smaller.
+    /// A budget whose 7 MiB for pages a stalled call holds, 4 of them for pages that could be smaller.
     fn exhausted() -> (Budget, Arc<Stalled>) {
         let budget = Budget::new(24 << 20);
         let call = Arc::new(Stalled(Instant::now(), Mutex::default()));
         let holder = budget.holder(Some(Arc::downgrade(&call) as Weak<dyn Call>));
-        let shares = [Part::Ahead, Part::Pages].map(|it| holder.try_take(it, 4 * MIB).unwrap());
-        call.1.lock().extend(shares);
+        let shares = [(Part::Ahead, 4), (Part::Pages, 3)];
+        call.1.lock().extend(shares.map(|(part, mib)| holder.try_take(part, mib * MIB).unwrap()));
         (budget, call)
     }
 
@@ -194,7 +192,7 @@ mod tests {
         let room = budget.holder(None).room();
         let (count, fitted) = room.fit([200, 200, MIB, 200].into_iter());
         assert!(count == 2 && !fitted.lacks_room() && !fitted.is_spacious());
-        assert_eq!(budget.used_bytes(), 8 * MIB);
+        assert_eq!(budget.used_bytes(), 7 * MIB);
     }
 
     #[tokio::test(start_paused = true)]
@@ -220,7 +218,9 @@ mod tests {
     #[tokio::test]
     async fn answers_without_a_turn_are_bounded() {
         let holder = Budget::new(24 << 20).holder(None);
-        let answers: Vec<_> = std::iter::from_fn(|| holder.charge_answer(MIB)).take(99).collect();
-        assert_eq!(answers.len(), 17);
+        let of_reads = std::iter::from_fn(|| holder.charge_answer(MIB, || true));
+        let answers: Vec<_> = of_reads.take(99).collect();
+        assert_eq!(answers.len(), 15);
+        assert!(holder.charge_answer(MIB, || false).is_some());
     }
 }

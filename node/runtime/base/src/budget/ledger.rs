@@ -11,11 +11,15 @@ pub enum Part {
     Reads,
     /// Events that subscriptions have read for their consumers.
     Buffers,
-    /// Pages that could be smaller, or could be read later. They use half of the part of [`Self::Pages`] at most.
+    /// Pages that could be smaller, or could be read later. They share the part of [`Self::Pages`], and never fill it.
     Ahead,
     /// Events and snapshots that are too large for a small page. Only for these do readers wait.
     Pages,
-    /// Large requests.
+    /// What aggregations, chains of causes and reads of archives keep between their pages.
+    States,
+    /// The unanswered appends of calls with many, and requests that are too small to be measured.
+    Appends,
+    /// Large requests, and smaller ones if [`Self::Appends`] is full.
     Requests,
 }
 
@@ -33,7 +37,7 @@ pub enum Place {
 pub struct Ledger<W> {
     total: usize,
     /// By [`Part`].
-    used: [usize; 6],
+    used: [usize; 8],
     /// The wanted bytes and the waiter, by ascending ids.
     unproven: BTreeMap<u64, (usize, W)>,
     proven: BTreeMap<u64, (usize, W)>,
@@ -44,7 +48,7 @@ impl<W> Ledger<W> {
     pub const fn new(total: usize) -> Self {
         Self {
             total,
-            used: [0; 6],
+            used: [0; 8],
             unproven: BTreeMap::new(),
             proven: BTreeMap::new(),
             next_place: Place::Proven,
@@ -53,10 +57,12 @@ impl<W> Ledger<W> {
 
     pub const fn capacity(&self, part: Part) -> usize {
         let twenty_fourths = match part {
-            Part::Streams | Part::Pages => 8,
-            Part::Ahead | Part::Requests => 4,
-            Part::Buffers => 3,
-            Part::Reads => 1,
+            Part::Streams => 8,
+            Part::Pages => 7,
+            Part::Ahead => 4,
+            Part::Requests => 3,
+            Part::Buffers | Part::States => 2,
+            Part::Reads | Part::Appends => 1,
         };
         self.total / 24 * twenty_fourths
     }
@@ -139,14 +145,18 @@ mod tests {
     #[test]
     fn readers_leave_the_reserve_of_requests() {
         let mut ledger = Ledger::<()>::new(24);
-        for part in [Part::Streams, Part::Reads, Part::Buffers, Part::Ahead, Part::Pages] {
+        let of_pages = [Part::Ahead, Part::Pages];
+        for part in
+            [Part::Streams, Part::Reads, Part::Buffers, Part::States].into_iter().chain(of_pages)
+        {
             while ledger.has_room(part, 1) {
                 ledger.take(part, 1);
             }
         }
         assert_eq!(ledger.used_in_total(), 20);
         ledger.take(Part::Requests, 1);
-        assert!(ledger.has_room(Part::Requests, 3) && !ledger.has_room(Part::Requests, 4));
+        assert!(ledger.has_room(Part::Requests, 2) && !ledger.has_room(Part::Requests, 3));
+        assert_eq!(ledger.capacity(Part::Requests) + ledger.capacity(Part::Appends), 24 - 20);
     }
 
     #[test]

@@ -197,6 +197,30 @@ impl Share {
     pub const fn bytes(&self) -> usize {
         self.bytes
     }
+
+    /// Changes the size, also beyond the capacity of its part. Not for pages.
+    pub fn resize(&mut self, bytes: usize) {
+        self.resize_if(bytes, |_| true);
+    }
+
+    /// Like [`Self::resize`], and returns whether the part had room for it. A share that is alone always has.
+    pub fn try_resize(&mut self, bytes: usize) -> bool {
+        let part = self.part;
+        let shrinks = bytes <= self.bytes;
+        self.resize_if(bytes, |others| shrinks || others.has_room(part, bytes))
+    }
+
+    fn resize_if(&mut self, bytes: usize, condition: impl FnOnce(&Ledger<Waiter>) -> bool) -> bool {
+        if bytes != self.bytes {
+            let ledger = &mut self.budget.0.lock().ledger;
+            ledger.give_back(self.part, self.bytes);
+            if condition(ledger) {
+                self.bytes = bytes;
+            }
+            ledger.take(self.part, self.bytes);
+        }
+        bytes == self.bytes
+    }
 }
 
 impl Drop for Share {

@@ -9,8 +9,6 @@ pub const AGGREGATE_STATE_BYTES_MAX: usize = 8 << 20;
 pub const STATISTICS_NAMES_MAX: usize = 10_000;
 /// Bytes of such names after which no further names are counted.
 pub const STATISTICS_NAME_BYTES_MAX: usize = 4 << 20;
-/// Concurrent aggregations on one node. They may need 8 MiB each, and read as fast as the disk allows.
-pub const AGGREGATIONS_MAX: usize = 32;
 /// How often an aggregation starts, if events are removed each time that it reads them.
 pub const AGGREGATION_ATTEMPTS_MAX: usize = 5;
 /// Memory in which an aggregation over all streams records which streams it has read, in bytes.

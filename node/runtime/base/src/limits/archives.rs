@@ -8,8 +8,6 @@ pub const ARCHIVE_BATCH_BYTES: usize = 4 << 20;
 pub const ARCHIVE_BATCH_EVENTS: u64 = 20_000;
 /// The largest frame that a node decompresses.
 pub const ARCHIVE_FRAME_BYTES_MAX: u64 = 2 * ARCHIVE_BATCH_BYTES as u64;
-/// Concurrent reads, verifications and restores of archives on a node. Each has one archive in memory.
-pub const ARCHIVE_READS_MAX: usize = 4;
 /// Entries of the index or of the journal that are listed, deleted or swept at once.
 pub const ARCHIVES_PAGE_MAX: usize = 500;
 /// Deleted objects that a node remembers. The sweep may be several pages behind a deletion.

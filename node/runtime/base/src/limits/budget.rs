@@ -16,15 +16,17 @@ pub const SMALL_PAGE_EVENTS_MAX: usize = 32;
 pub const PAGE_EVENT_EXTRA_BYTES: usize = 128;
 /// A large answer is passed to HTTP/2 in pieces of its usual frame size, so that the rest can still be dropped.
 pub const ANSWER_PIECE_BYTES: usize = 16 << 10;
-/// An answer up to this size is always sent, because it may confirm writes.
-pub const ANSWER_OF_WRITES_BYTES_MAX: usize = 256 << 10;
 /// A call is ended if its client has received nothing for so long while other readers wait for its share.
 pub const STALL_BESIDE_LINE_MAX: Duration = Duration::from_secs(5);
 /// Time between two searches for such calls.
 pub const STALL_SEARCH_INTERVAL: Duration = Duration::from_millis(500);
 /// The memory usage is checked after clients have used a sixth of the budget, but at least so many bytes.
 pub const TURNOVER_BYTES_MIN: usize = 4 << 20;
-/// A request above this size takes a share, and is measured before it is decoded.
+/// Requests of one call that take no share. The limit of concurrent appends bounds them, like the state of their call.
+pub const UNCOUNTED_REQUEST_BYTES: usize = 4 << 10;
+/// The share of a call with many appends changes in such steps, so that most appends need no lock.
+pub const UNANSWERED_STEP_BYTES: usize = 16 << 10;
+/// A request above this size is measured before it is decoded.
 pub const SMALL_REQUEST_BYTES_MAX: usize = 64 << 10;
 /// Most memory for the structures of one decoded request. The largest append with 64 tags on each event needs 23 MB.
 pub const DECODED_BYTES_MAX: usize = 32 << 20;

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use reckon_api::v1;
 use reckon_base::limits;
 use reckon_base::metrics::ReadKind;
+use reckon_base::offload::Lane;
 use reckon_data::aggregate::{Aggregate, Fold, Statistics, Sum};
 use reckon_data::schemas::upcast::Upcaster;
 use reckon_delivery::links::lag::Lag;
@@ -20,11 +21,10 @@ use reckon_engine::event::SYSTEM_PREFIX;
 use reckon_raft::Member;
 use reckon_requests::admission::{Admission, read_state};
 use reckon_requests::deadline::StepDeadline;
-use reckon_requests::in_flight::InFlight;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::upcast::{Upcasting, Upcasts};
 use reckon_requests::{serve, wire};
-use run::Run;
+use run::{Aggregated, Run};
 use selection::Selection;
 use snapshot::FromSnapshot;
 use tokio::time::Instant;
@@ -39,19 +39,13 @@ pub struct AggregatesService {
     admission: Arc<Admission>,
     upcasts: Upcasts,
     links: LinksService,
-    running: InFlight,
 }
 
 serve!(Aggregates for AggregatesService, data);
 
 impl AggregatesService {
     pub fn new(pipeline: &Pipeline, links: LinksService) -> Self {
-        Self {
-            admission: pipeline.admission.clone(),
-            upcasts: pipeline.upcasts.clone(),
-            links,
-            running: InFlight::new("aggregations_max", limits::AGGREGATIONS_MAX),
-        }
+        Self { admission: pipeline.admission.clone(), upcasts: pipeline.upcasts.clone(), links }
     }
 
     async fn aggregate(
@@ -66,7 +60,7 @@ impl AggregatesService {
         let v1::AggregateRequest { events, direction, initial_state, tagged, .. } = request;
         let direction = wire::direction(direction)?;
         let offload = &self.admission.node().environment().offload;
-        let initial = offload.run(move || {
+        let initial = offload.run_in(Lane::Reads, move || {
             Fold::starting_with(&initial_state)
                 .map_err(|problem| wire::invalid_initial_state(&problem, &initial_state))
         });
@@ -76,7 +70,7 @@ impl AggregatesService {
             Some(Snapshot { info, data }) => Fold::of_snapshot(&info.content_type, &data)
                 .map_err(|problem| wire::snapshot_not_aggregatable(&problem, info.entry.version)),
         };
-        let (fold, covered) = self
+        let Aggregated { aggregate: fold, covered, kept: _kept } = self
             .aggregate_events(
                 ReadKind::Aggregate,
                 events,
@@ -86,7 +80,7 @@ impl AggregatesService {
                 deadline,
             )
             .await?;
-        let state = offload.run(move || fold.to_json(tagged)).await;
+        let state = offload.run_in(Lane::Reads, move || fold.to_json(tagged)).await;
         Ok(v1::AggregateResponse { state: state.into(), covered: Some(covered) })
     }
 
@@ -97,7 +91,7 @@ impl AggregatesService {
             return Err(wire::empty_sum_field());
         }
         let start = move |_: Option<Snapshot>| Ok(Sum::of_field(field.clone()));
-        let (sum, covered) = self
+        let Aggregated { aggregate: sum, covered, .. } = self
             .aggregate_events(ReadKind::Sum, events, Direction::Forward, None, start, deadline)
             .await?;
         let (numbers, sum) = (sum.numbers(), sum.sum().to_string());
@@ -112,7 +106,7 @@ impl AggregatesService {
         let request = request.into_inner();
         let kind = ReadKind::Statistics;
         let start = |_: Option<Snapshot>| Ok(Statistics::default());
-        let (statistics, covered) = self
+        let Aggregated { aggregate: statistics, covered, .. } = self
             .aggregate_events(kind, request.events, Direction::Forward, None, start, deadline)
             .await?;
         let Statistics { types, fields, events_without_object } = statistics;
@@ -185,7 +179,7 @@ impl AggregatesService {
         from_snapshot: Option<FromSnapshot>,
         start: impl Fn(Option<Snapshot>) -> Result<A, Status> + Send + Sync + 'static,
         deadline: StepDeadline,
-    ) -> Result<(A, v1::CoveredEvents), Status> {
+    ) -> Result<Aggregated<A>, Status> {
         let consistency = events.as_ref().and_then(|events| events.consistency);
         let is_upcast = events.as_ref().is_some_and(|events| events.upcast);
         let accepts = events.as_ref().is_some_and(|events| events.accept_unconverted);
@@ -193,7 +187,6 @@ impl AggregatesService {
             Selection::of_request(events, direction, from_snapshot, &self.admission).await?;
         let observed = self.admission.observe_read(kind, consistency.as_ref());
         let aggregated = async {
-            let _running = self.running.enter()?;
             let (_slot, member) = self.admission.admit_read(consistency, deadline.next()).await?;
             if selection.needs_links() {
                 self.check_links(&member, &selection, consistency, deadline.next()).await?;
@@ -210,14 +203,14 @@ impl AggregatesService {
             let versions =
                 checks_versions.then(|| SeenVersions::new(self.upcasts.upcaster(&member)));
             let metrics = self.admission.metrics();
-            let holder = self.admission.budget().holder(None);
-            let run = Run { member: &member, metrics, deadline, holder, upcaster, versions };
-            let (aggregate, covered) = run.aggregate(selection, start).await?;
-            if accepts && covered.upcast_failures.is_some() {
-                // A snapshot with revisions would hide the unconverted events from later folds.
-                return Ok((aggregate, covered));
+            let budget = self.admission.budget();
+            let run = Run { member: &member, metrics, deadline, budget, upcaster, versions };
+            let mut result = run.aggregate(selection, start).await?;
+            // A snapshot with revisions would hide the unconverted events from later folds.
+            if !accepts || result.covered.upcast_failures.is_none() {
+                result.covered.snapshot_metadata = snapshot_metadata;
             }
-            Ok((aggregate, v1::CoveredEvents { snapshot_metadata, ..covered }))
+            Ok(result)
         };
         let aggregated = aggregated.await;
         observed.finish(&aggregated);

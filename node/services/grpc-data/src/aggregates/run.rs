@@ -1,17 +1,18 @@
 //! Reads the selected events page by page and aggregates them. While one page is aggregated, the next one is read,
-//! unless memory is short.
+//! unless memory is short. Then a page exists only on the thread that reads and aggregates it, and needs no share.
 
 use std::sync::Arc;
 
 use reckon_api::{Reason, v1};
-use reckon_base::budget::{Holder, Part};
+use reckon_base::budget::{Budget, Part, Share};
 use reckon_base::limits;
 use reckon_base::metrics::Metrics;
 use reckon_base::offload::Lane;
 use reckon_data::aggregate::{Aggregate, StreamSet};
 use reckon_data::schemas::upcast::{Converted, Upcaster};
-use reckon_engine::engine::{Direction, Page, RecordedEvent, Snapshot, StateReader};
+use reckon_engine::engine::{Direction, Page, RecordedEvent, Snapshot, SnapshotInfo, StateReader};
 use reckon_raft::Member;
+use reckon_requests::budgeted::KeptState;
 use reckon_requests::deadline::StepDeadline;
 use reckon_requests::{admission, wire};
 use tonic::Status;
@@ -26,17 +27,26 @@ pub(super) struct Run<'a> {
     pub member: &'a Member,
     pub metrics: &'a Metrics,
     pub deadline: StepDeadline,
-    pub holder: Holder,
+    pub budget: &'a Budget,
     /// `None`: events are aggregated as they are stored.
     pub upcaster: Option<Upcaster>,
     /// Empty. `None`: schema versions are not compared.
     pub versions: Option<SeenVersions>,
 }
 
+/// The result of all selected events.
+#[derive(Debug)]
+pub(super) struct Aggregated<A> {
+    pub aggregate: A,
+    pub covered: v1::CoveredEvents,
+    pub kept: KeptState,
+}
+
 /// The result of the events that were read so far.
 #[derive(Debug)]
 struct Partial<A> {
     aggregate: A,
+    kept: KeptState,
     covered: v1::CoveredEvents,
     /// The streams of the events. `None`: there is only one.
     streams: Option<StreamSet>,
@@ -44,9 +54,10 @@ struct Partial<A> {
     direction: Direction,
 }
 
-/// The events of a page that are not aggregated as they were appended.
+/// A page without its erased events, and upcast if that is requested.
 #[derive(Debug)]
-struct Lacks {
+struct ConvertedPage {
+    page: Page,
     erased: u64,
     not_upcast: Option<v1::UpcastFailures>,
 }
@@ -59,31 +70,16 @@ impl Run<'_> {
         &self,
         selection: Selection,
         start: impl Fn(Option<Snapshot>) -> Result<A, Status> + Send + Sync + 'static,
-    ) -> Result<(A, v1::CoveredEvents), Status> {
+    ) -> Result<Aggregated<A>, Status> {
         let mut selection = Arc::new(selection);
         let start = Arc::new(start);
-        let mut ignored = None;
+        let mut ignored: Option<String> = None;
         for _attempt in 0..limits::AGGREGATION_ATTEMPTS_MAX {
-            let opened = Arc::clone(&selection);
-            let upcaster = self.upcaster.clone();
-            let mut events =
-                self.look(move |reader| opened.open(reader, upcaster.as_ref())).await??;
-            let FoldStart { snapshot, notice } = std::mem::take(&mut events.base);
-            let base = snapshot.as_ref().map(|it| it.info.clone());
-            let (events, start) = (Arc::new(events), Arc::clone(&start));
-            let aggregate = self.look(move |_reader| start(snapshot)).await??;
-            let partial = Partial {
-                aggregate,
-                covered: v1::CoveredEvents {
-                    next_position: events.next_position,
-                    snapshot_version: base.as_ref().map(|it| it.entry.version),
-                    snapshot_notice: ignored.clone().unwrap_or(notice),
-                    ..v1::CoveredEvents::default()
-                },
-                streams: events.streams(),
-                versions: self.versions.clone(),
-                direction: selection.direction,
-            };
+            let start = Arc::clone(&start);
+            let (events, base, mut partial) = self.begin(&selection, move |it| start(it)).await?;
+            if let Some(notice) = &ignored {
+                partial.covered.snapshot_notice.clone_from(notice);
+            }
             let (mut partial, mut outcome) = self.aggregate_pages(&events, partial).await?;
             partial.covered.filter_failures = events.take_filter_failures();
             partial.covered.erased_events += events.hidden_by_erasure();
@@ -118,11 +114,45 @@ impl Run<'_> {
                 selection.check_filter(partial.covered.filter_failures)?;
                 (partial.covered.removed, partial.covered.doubt) = (gap.removed, gap.doubt);
                 // Without removals, an error cannot be their consequence.
-                return outcome.map(|()| (partial.aggregate, partial.covered));
+                let Partial { aggregate, covered, kept, .. } = partial;
+                return outcome.map(|()| Aggregated { aggregate, covered, kept });
             }
             self.metrics.aggregates().count_restart();
         }
         Err(wire::events_removed(limits::AGGREGATION_ATTEMPTS_MAX))
+    }
+
+    /// Returns the selected events, the snapshot before them, and its state.
+    async fn begin<A: Aggregate>(
+        &self,
+        selection: &Arc<Selection>,
+        start: impl FnOnce(Option<Snapshot>) -> Result<A, Status> + Send + 'static,
+    ) -> Result<(Arc<Events>, Option<SnapshotInfo>, Partial<A>), Status> {
+        let selection = Arc::clone(selection);
+        let upcaster = self.upcaster.clone();
+        let versions = self.versions.clone();
+        let kept = KeptState::new(self.budget);
+        self.look(move |reader| {
+            let mut events = selection.open(reader, upcaster.as_ref())?;
+            let FoldStart { snapshot, notice } = std::mem::take(&mut events.base);
+            let base = snapshot.as_ref().map(|it| it.info.clone());
+            let mut partial = Partial {
+                aggregate: start(snapshot)?,
+                kept,
+                covered: v1::CoveredEvents {
+                    next_position: events.next_position,
+                    snapshot_version: base.as_ref().map(|it| it.entry.version),
+                    snapshot_notice: notice,
+                    ..v1::CoveredEvents::default()
+                },
+                streams: events.streams(),
+                versions,
+                direction: selection.direction,
+            };
+            partial.count_bytes()?;
+            Ok((Arc::new(events), base, partial))
+        })
+        .await?
     }
 
     /// Aggregates all pages, until an error. The outer error means that the deadline has passed.
@@ -131,44 +161,46 @@ impl Run<'_> {
         events: &Arc<Events>,
         mut partial: Partial<A>,
     ) -> Result<(Partial<A>, Result<(), Status>), Status> {
-        let Some(first) = events.first else { return Ok((partial, Ok(()))) };
-        let mut read = self.read_page(events, first).await?;
-        let mut share = None;
-        loop {
-            let (Page { events: found, next }, lacks) = match read {
-                Ok(page) => page,
+        let mut next = events.first;
+        let mut ahead = None;
+        while let Some(from) = next {
+            let added;
+            if let Some((page, _share)) = ahead.take() {
+                let following =
+                    Result::as_ref(&page).ok().and_then(|it: &ConvertedPage| it.page.next);
+                let adding = self.look(move |_reader| (partial.add_page(page), partial));
+                let reading = self.read_ahead(events, following);
+                ((added, partial), ahead) = tokio::try_join!(adding, reading)?;
+            } else {
+                let read = self.page_reader(events, from);
+                let adding = self.look(move |reader| (partial.add_page(read(reader)), partial));
+                (added, partial) = adding.await?;
+                ahead = self.read_ahead(events, added.clone().unwrap_or_default()).await?;
+            }
+            next = match added {
+                Ok(next) => next,
                 Err(status) => return Ok((partial, Err(status))),
             };
-            partial.count_lacks(lacks);
-            let adding = self.look(move |_reader| {
-                let added = partial.add(&found);
-                (partial, added)
-            });
-            let Some(next) = next else { return adding.await };
-            let memory = self.member.intake().memory();
-            let ahead = self.holder.try_take(Part::Ahead, limits::READ_PAGE_BYTES_MAX);
-            let ahead = ahead.filter(|_| memory.pressure().reads_ahead());
-            let (added, following) = if ahead.is_some() {
-                let (added, following) = tokio::join!(adding, self.read_page(events, next));
-                (added, Some(following))
-            } else {
-                (adding.await, None)
-            };
-            let (updated, outcome) = added?;
-            partial = updated;
-            drop(std::mem::replace(&mut share, ahead));
-            if outcome.is_err() {
-                return Ok((partial, outcome));
-            }
-            read = if let Some(following) = following {
-                following?
-            } else {
+            if next.is_some() && ahead.is_none() {
                 self.pause_for_memory().await?;
-                let turn = self.holder.take(limits::READ_PAGE_BYTES_MAX);
-                share = Some(admission::wait_for_turn(self.deadline.next(), turn).await?);
-                self.read_page(events, next).await?
-            };
+            }
         }
+        Ok((partial, Ok(())))
+    }
+
+    /// `None`: there is no further page, or memory is short.
+    async fn read_ahead(
+        &self,
+        events: &Arc<Events>,
+        from: Option<u64>,
+    ) -> Result<Option<(Result<ConvertedPage, Status>, Share)>, Status> {
+        if let Some(from) = from
+            && self.member.intake().memory().pressure().reads_ahead()
+            && let Some(share) = self.budget.try_take(Part::Ahead, limits::READ_PAGE_BYTES_MAX)
+        {
+            return Ok(Some((self.look(self.page_reader(events, from)).await?, share)));
+        }
+        Ok(None)
     }
 
     /// Pauses while memory is critical, at most until the deadline.
@@ -181,24 +213,24 @@ impl Run<'_> {
         })
     }
 
-    async fn read_page(
+    fn page_reader(
         &self,
         events: &Arc<Events>,
         from: u64,
-    ) -> Result<Result<(Page, Lacks), Status>, Status> {
+    ) -> impl FnOnce(&StateReader) -> Result<ConvertedPage, Status> + use<> {
         let (events, upcaster) = (Arc::clone(events), self.upcaster.clone());
-        self.look(move |reader| {
+        move |reader| {
             let mut page = events.page(reader, from)?;
             let erased = page.events.extract_if(.., |event| event.is_erased()).count() as u64;
             let Some(upcaster) = upcaster else {
-                return Ok((page, Lacks { erased, not_upcast: None }));
+                return Ok(ConvertedPage { page, erased, not_upcast: None });
             };
             let upcast = upcaster.upcast_page(&page, |event| events.number(event));
             let (converted, next) = upcast.map_err(|failure| wire::upcast_failed(&failure))?;
-            let lacks = Lacks { erased, not_upcast: upcast_failures(&converted) };
-            Ok((Page { events: converted.into_iter().map(|it| it.event).collect(), next }, lacks))
-        })
-        .await
+            let not_upcast = upcast_failures(&converted);
+            let page = Page { events: converted.into_iter().map(|it| it.event).collect(), next };
+            Ok(ConvertedPage { page, erased, not_upcast })
+        }
     }
 
     /// Runs work on another thread, at most until the deadline.
@@ -222,12 +254,22 @@ fn upcast_failures(page: &[Converted]) -> Option<v1::UpcastFailures> {
 }
 
 impl<A: Aggregate> Partial<A> {
-    fn count_lacks(&mut self, Lacks { erased, not_upcast: of_page }: Lacks) {
+    /// Returns where the next page begins.
+    fn add_page(&mut self, read: Result<ConvertedPage, Status>) -> Result<Option<u64>, Status> {
+        let ConvertedPage { page, erased, not_upcast } = read?;
         self.covered.erased_events += erased;
         match &mut self.covered.upcast_failures {
-            Some(earlier) => earlier.events += of_page.map_or(0, |failures| failures.events),
-            none => *none = of_page,
+            Some(earlier) => earlier.events += not_upcast.map_or(0, |failures| failures.events),
+            none => *none = not_upcast,
         }
+        self.add(&page.events)?;
+        self.count_bytes()?;
+        Ok(page.next)
+    }
+
+    fn count_bytes(&mut self) -> Result<(), Status> {
+        let of_streams = self.streams.as_ref().map_or(0, |_| limits::AGGREGATED_STREAMS_BYTES);
+        self.kept.resize(self.aggregate.bytes() + of_streams)
     }
 
     fn add(&mut self, events: &[RecordedEvent]) -> Result<(), Status> {

@@ -9,6 +9,7 @@ use reckon_base::limits;
 use reckon_base::offload::Lane;
 use reckon_engine::engine::{PageWork, ReadError, StateReader};
 use reckon_raft::Member;
+use reckon_requests::budgeted::KeptState;
 use reckon_requests::{admission, wire};
 use tokio::time::Instant;
 use tonic::Status;
@@ -34,6 +35,7 @@ pub(super) async fn find(
     member: &Member,
     event_id: &str,
     include_system: bool,
+    mut kept: KeptState,
     deadline: Instant,
 ) -> Result<v1::ChainResponse, Status> {
     let mut chain = Chain {
@@ -51,6 +53,10 @@ pub(super) async fn find(
             Ok(chain)
         })
         .await?;
+        if chain.next.is_some() {
+            // The call has the share of a page.
+            kept.resize(chain.bytes.saturating_sub(limits::READ_PAGE_BYTES_MAX))?;
+        }
     }
     let Gap { removed, doubt } = losses.take().into();
     let mut answer = v1::ChainResponse { removed, doubt, ..chain.answer };

@@ -15,6 +15,7 @@ use reckon_engine::engine::{
 };
 use reckon_raft::Member;
 use reckon_requests::admission::Admission;
+use reckon_requests::budgeted::KeptState;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::{admission, serve, wire};
 use tokio::time::Instant;
@@ -118,8 +119,9 @@ impl CausationService {
         let deadline = self.admission.deadline(&request);
         let v1::ChainRequest { event_id, include_system, consistency } = request.into_inner();
         wire::check_reference_id("event_id", &event_id)?;
+        let kept = KeptState::new(self.admission.budget());
         self.answer(ReadKind::Chain, consistency, deadline, move |member| async move {
-            let chain = chain::find(&member, &event_id, include_system, deadline).await?;
+            let chain = chain::find(&member, &event_id, include_system, kept, deadline).await?;
             let count = chain.events.len();
             Ok((chain, count))
         })

@@ -4,8 +4,7 @@
 use reckon_api::v1;
 use reckon_base::budget::Holder;
 use reckon_base::limits;
-use reckon_base::offload::Lane;
-use reckon_engine::engine::{FeatureLevel, ReadError, StateReader};
+use reckon_engine::engine::{FeatureLevel, ReadError, Snapshot, SnapshotAt, StateReader};
 use reckon_requests::{admission, level, wire};
 use tokio::time::Instant;
 use tonic::Status;
@@ -25,32 +24,14 @@ impl SnapshotsService {
         let schema_version = wire::snapshot_schema_version(schema_version)?;
         let (_slot, member) = self.admission.admit_read(consistency, deadline).await?;
         level::require(&member, FeatureLevel::SNAPSHOTS)?;
-        let mut room = holder.room();
-        let (snapshot, _fitted) = loop {
-            let wanted = stream_id.clone();
-            let loading = admission::read_in(Lane::Reads, &member, deadline, move |reader| {
-                let Some(snapshot) = reader.load_snapshot(&wanted, at, schema_version)? else {
-                    let all = reader.snapshots(&wanted)?;
-                    let erased = all.find(at, schema_version).map(|it| it.version);
-                    let removed = removed_below(reader, &wanted)?;
-                    return Ok(Err(wire::no_snapshot(
-                        &wanted,
-                        at,
-                        schema_version,
-                        removed,
-                        erased,
-                    )));
-                };
-                let (_count, fitted) = room.fit(std::iter::once(snapshot.data.len()));
-                Ok(Ok(((!fitted.lacks_room()).then_some(snapshot), fitted)))
-            });
-            match loading.await?? {
-                (Some(snapshot), fitted) => break (snapshot, fitted),
-                (None, fitted) => {
-                    room = admission::wait_for_turn(deadline, holder.room_after(fitted)).await?;
-                }
-            }
-        };
+        let wanted = stream_id.clone();
+        let loading = admission::read_in_turn(&member, holder, deadline, move |reader| {
+            let snapshot =
+                load(reader, &wanted, at, schema_version).map_err(wire::read_failed)??;
+            let bytes = snapshot.data.len();
+            Ok((snapshot, bytes))
+        });
+        let (snapshot, _fitted) = loading.await?;
         self.admission.metrics().snapshots().count_loaded(snapshot.data.len());
         Ok(v1::LoadSnapshotResponse { snapshot: Some(wire::snapshot(stream_id, snapshot)) })
     }
@@ -110,6 +91,21 @@ impl SnapshotsService {
         level::require(&member, FeatureLevel::SNAPSHOTS)?;
         admission::read_state(&member, deadline, read).await
     }
+}
+
+/// The inner error says why no snapshot matches.
+fn load(
+    reader: &StateReader,
+    stream_id: &str,
+    at: SnapshotAt,
+    schema_version: Option<u32>,
+) -> Result<Result<Snapshot, Status>, ReadError> {
+    if let Some(snapshot) = reader.load_snapshot(stream_id, at, schema_version)? {
+        return Ok(Ok(snapshot));
+    }
+    let erased = reader.snapshots(stream_id)?.find(at, schema_version).map(|it| it.version);
+    let removed = removed_below(reader, stream_id)?;
+    Ok(Err(wire::no_snapshot(stream_id, at, schema_version, removed, erased)))
 }
 
 /// The first readable version of a stream, if it has lost events since it was created or opened again.

@@ -13,6 +13,7 @@ use prost::Message as _;
 use reckon_api::v1;
 use reckon_base::{limits, task};
 use reckon_requests::answer::Pages;
+use reckon_requests::budgeted::{Requests, UnansweredAppends};
 use reckon_requests::decide::Arrival;
 use reckon_requests::guard::{Permit, Somewhere};
 use reckon_requests::turn::Turns;
@@ -41,7 +42,7 @@ impl StreamsService {
         let hides_leader =
             leader_hint::hides_leader(self.admission.node(), request.metadata().as_ref());
         let permit = request.extensions().get::<Permit>().cloned();
-        let requests = request.into_inner();
+        let requests = Requests::of(&request, limits::CLIENT_MESSAGE_BYTES_MAX);
         let (answers, receiver) = mpsc::channel(limits::APPEND_BATCH_IN_FLIGHT_MAX);
         let batch = Batch {
             service: self.clone(),
@@ -51,7 +52,7 @@ impl StreamsService {
             open: true,
             end: Ok(()),
             in_flight: 0,
-            in_flight_bytes: 0,
+            unanswered: UnansweredAppends::new(self.admission.budget()),
         };
         task::spawn(batch.run(requests));
         let answers = ReceiverStream::new(receiver).flat_map(stream::iter);
@@ -82,11 +83,11 @@ struct Batch {
     end: Result<(), Status>,
     /// The number and the bytes of the appends that are received but not answered.
     in_flight: usize,
-    in_flight_bytes: usize,
+    unanswered: UnansweredAppends,
 }
 
 impl Batch {
-    async fn run(mut self, mut requests: Streaming<v1::AppendBatchRequest>) {
+    async fn run(mut self, mut requests: Requests<v1::AppendBatchRequest>) {
         let mut chunks = FuturesOrdered::new();
         let mut turns = Turns::default();
         let node = self.service.admission.node().clone();
@@ -132,8 +133,7 @@ impl Batch {
     }
 
     fn has_capacity(&self) -> bool {
-        self.in_flight < limits::APPEND_BATCH_IN_FLIGHT_MAX
-            && self.in_flight_bytes < limits::APPEND_BATCH_IN_FLIGHT_BYTES_MAX
+        self.in_flight < limits::APPEND_BATCH_IN_FLIGHT_MAX && self.unanswered.has_room()
     }
 
     /// Returns a received request, or records the end of the stream.
@@ -154,7 +154,7 @@ impl Batch {
     fn gather(
         &mut self,
         first: v1::AppendBatchRequest,
-        requests: &mut Streaming<v1::AppendBatchRequest>,
+        requests: &mut Requests<v1::AppendBatchRequest>,
     ) -> Vec<(Chunk, usize)> {
         let mut chunks: Vec<(Chunk, usize)> = Vec::new();
         let now = Instant::now();
@@ -163,7 +163,7 @@ impl Batch {
         while let Some(request) = next {
             let bytes = request.encoded_len();
             self.in_flight += 1;
-            self.in_flight_bytes += bytes;
+            self.unanswered.add(bytes);
             let asked_ms = request.timeout_ms;
             let checked = self.service.check_append(request, self.permit.as_ref(), Dialect::Reckon);
             let joins = |chunk: &Chunk| timeout_ms == Some(asked_ms) && chunk.fits(&checked);
@@ -204,7 +204,7 @@ impl Batch {
         let (mut next, mut later) = (Some(first), VecDeque::new());
         while let Some((answers, bytes)) = next {
             self.in_flight -= answers.len();
-            self.in_flight_bytes -= bytes;
+            self.unanswered.remove(bytes);
             let sending = self.send_answers(answers.into_iter().map(Ok).collect());
             if !collect_during(sending, chunks, &mut later).await {
                 return false;

@@ -73,20 +73,32 @@ impl StreamsService {
     ) -> Result<v1::GetEventResponse, Status> {
         let deadline = self.admission.deadline(&request);
         let caller = request.extensions().get::<Arc<Caller>>().cloned();
-        let request = request.into_inner();
-        let event_id = wire::event_id(&request.event_id)?;
-        self.look_up(ReadKind::Event, request.consistency, deadline, move |reader| {
+        let holder = self.admission.holder(&request);
+        let v1::GetEventRequest { event_id, consistency } = request.into_inner();
+        let event_id = wire::event_id(&event_id)?;
+        let find = move |reader: &StateReader| {
             // A failure to decrypt would show that an event of a stream without the right exists.
             let found = reader.without_decryption().event(event_id).map_err(wire::read_failed)?;
             let found = found.filter(|event| {
                 let stream = Resource::Stream(event.stream_id());
-                caller.is_none_or(|caller| caller.rights().allows(Action::StreamRead, stream))
+                caller
+                    .as_ref()
+                    .is_none_or(|caller| caller.rights().allows(Action::StreamRead, stream))
             });
             let found = found.ok_or_else(|| wire::event_not_found(event_id))?;
             let found = reader.decrypt(found).map_err(wire::read_failed)?;
-            Ok(v1::GetEventResponse { event: Some(wire::event(&found)) })
-        })
-        .await
+            Ok((wire::event(&found), found.bytes()))
+        };
+        let observed = self.admission.observe_read(ReadKind::Event, consistency.as_ref());
+        let answering = async {
+            let (_slot, member) = self.admission.admit_read(consistency, deadline).await?;
+            let (event, _fitted) =
+                admission::read_in_turn(&member, &holder, deadline, find).await?;
+            Ok(v1::GetEventResponse { event: Some(event) })
+        };
+        let answer = answering.await;
+        observed.finish(&answer);
+        answer
     }
 
     pub(super) async fn list_streams(
@@ -103,7 +115,7 @@ impl StreamsService {
         };
         let v1::ListStreamsRequest { include_system, include_deleted, .. } = request;
         let offload = &self.admission.node().environment().offload;
-        let names = offload.run(move || wire::stream_names(&request)).await?;
+        let names = offload.run_in(Lane::Reads, move || wire::stream_names(&request)).await?;
         let wanted = Arc::new(Wanted { names, include_system, include_deleted, streams_max });
         let observed = self.admission.observe_read(ReadKind::StreamList, consistency.as_ref());
         let answer = match self.admission.admit_read(consistency, deadline).await {
@@ -120,7 +132,9 @@ impl StreamsService {
     ) -> Result<v1::CheckExpressionResponse, Status> {
         let _slot = self.admission.enter_read()?;
         let offload = &self.admission.node().environment().offload;
-        offload.run(move || wire::checked_expression(&request.get_ref().expression)).await
+        offload
+            .run_in(Lane::Scans, move || wire::checked_expression(&request.get_ref().expression))
+            .await
     }
 
     /// Executes one look-up after this node has applied the state that it requires.

@@ -23,9 +23,9 @@ use std::sync::Arc;
 
 use reckon_api::v1;
 use reckon_base::limits;
+use reckon_delivery::interests::Interests;
 use reckon_requests::admission::Admission;
 use reckon_requests::decide::Executor;
-use reckon_requests::in_flight::InFlight;
 use reckon_requests::leading::Router;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::prepare::Preparer;
@@ -44,7 +44,7 @@ pub struct StreamsService {
     executor: Arc<Executor>,
     upcasts: Upcasts,
     archiver: Archiver,
-    watches: InFlight,
+    interests: Interests,
     relay: Arc<relay::Relay>,
     erasure_searches: Arc<erasure_searches::ErasureSearches>,
 }
@@ -52,7 +52,7 @@ pub struct StreamsService {
 serve!(Streams for StreamsService, data);
 
 impl StreamsService {
-    pub fn new(pipeline: &Pipeline, archiver: Archiver) -> Self {
+    pub fn new(pipeline: &Pipeline, archiver: Archiver, interests: Interests) -> Self {
         Self {
             admission: pipeline.admission.clone(),
             router: pipeline.router.clone(),
@@ -60,7 +60,7 @@ impl StreamsService {
             executor: pipeline.executor.clone(),
             upcasts: pipeline.upcasts.clone(),
             archiver,
-            watches: InFlight::new("watches_max", limits::WATCHES_MAX),
+            interests,
             relay: Arc::default(),
             erasure_searches: Arc::default(),
         }

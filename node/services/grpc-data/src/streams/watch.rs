@@ -1,41 +1,55 @@
 //! `Watch`: notices about changes of streams, subscriptions, snapshots, links and schemas, from a position on, then
 //! new ones.
 //!
-//! Past and new notices come from the same index. The watch reads it from its last position each time that more
-//! commands are applied, so no notice can be lost between the past and the new ones.
+//! Past and new notices come from the same index. The watch reads it from its last position after each
+//! notification, so no notice can be lost between the past and the new ones. It reads only when the client can receive more.
 
+use std::collections::VecDeque;
 use std::sync::Arc;
 
+use futures::{StreamExt as _, stream};
+use prost::Message as _;
 use reckon_api::v1;
-use reckon_base::{limits, task};
-use reckon_engine::engine::{FeatureLevel, NoticeScope};
+use reckon_base::budget::{Fitted, Holder, Room, Share};
+use reckon_base::limits;
+use reckon_base::offload::Lane;
+use reckon_delivery::interests::Registered;
+use reckon_engine::engine::{FeatureLevel, NoticePage, NoticeScope};
+use reckon_engine::filter::selector::Interest;
 use reckon_member::node::Node;
 use reckon_raft::Member;
-use reckon_requests::answer::{Answer, Pages, Unread};
+use reckon_requests::answer::Pages;
 use reckon_requests::silence::with_repetitions;
 use reckon_requests::{admission, consistency, level, wire};
-use tokio::sync::OwnedSemaphorePermit;
 use tonic::{Request, Status};
 use v1::watch_response::Message;
 
 use super::StreamsService;
+use crate::read_ahead::wait_for_room;
 use crate::stall_guard::StallGuard;
 
 /// An open watch.
 struct Watch {
-    _slot: OwnedSemaphorePermit,
+    _slot: Share,
     node: Node,
     member: Arc<Member>,
+    holder: Holder,
+    registered: Registered,
     scope: NoticeScope,
     features: Vec<i32>,
-    /// All notices below this position have been sent.
-    next: u64,
+    page: UnsentNotices,
+    /// `CaughtUp` was sent, and no notice since.
+    is_caught_up: bool,
 }
 
-/// Why a watch ends.
-enum End {
-    Unread(Unread),
-    Failed(Status),
+/// The rest of the last page.
+struct UnsentNotices {
+    notices: VecDeque<v1::Notice>,
+    /// Where the next page begins.
+    next: u64,
+    /// Whether that page may have notices already.
+    has_more: bool,
+    fitted: Fitted,
 }
 
 impl StreamsService {
@@ -44,9 +58,10 @@ impl StreamsService {
         request: Request<v1::WatchRequest>,
     ) -> Result<Pages<v1::WatchResponse>, Status> {
         let deadline = self.admission.deadline(&request);
+        let holder = self.admission.holder(&request);
         let request = request.into_inner();
         wire::check_features(&request.features)?;
-        let slot = self.watches.enter()?;
+        let slot = self.admission.count_refusal(self.admission.enter_stream())?;
         let member = self.admission.open_store()?;
         let stalls = StallGuard::admit(&member, request.consistency, deadline).await?;
         consistency::ensure(&member, request.consistency, deadline).await?;
@@ -66,82 +81,86 @@ impl StreamsService {
             _slot: slot,
             node: self.admission.node().clone(),
             member,
+            holder,
+            registered: self.interests.register(Interest::Notices),
             scope,
             features,
-            next,
+            page: UnsentNotices {
+                notices: VecDeque::new(),
+                next,
+                has_more: true,
+                fitted: Fitted::default(),
+            },
+            is_caught_up: false,
         };
-        let (answer, pages) = Answer::new(limits::WATCH_MESSAGES_AHEAD_MAX);
-        task::spawn(async move {
-            match watch.run(&answer).await {
-                End::Unread(unread) => answer.fail_unread(unread),
-                End::Failed(status) => answer.fail(status),
-            }
+        let header = wrap(Message::Header(v1::WatchHeader { from_position: next }));
+        let rest = stream::try_unfold(watch, |mut watch| async move {
+            Ok(Some((wrap(watch.next_message().await?), watch)))
         });
-        Ok(stalls.guard(with_repetitions(pages)))
+        Ok(stalls.guard(with_repetitions(stream::iter([Ok(header)]).chain(rest).boxed())))
     }
 }
 
 impl Watch {
-    async fn run(mut self, answer: &Answer<v1::WatchResponse>) -> End {
-        let header = v1::WatchHeader { from_position: self.next };
-        if let Err(unread) = answer.send(wrap(Message::Header(header))).await {
-            return End::Unread(unread);
-        }
-        let mut applied = self.member.applied();
-        // `CaughtUp` is sent when the end is reached for the first time, and again after further notices.
-        let mut caught_up = false;
+    async fn next_message(&mut self) -> Result<Message, Status> {
         loop {
-            if let Err(end) = self.catch_up(answer, &mut caught_up).await {
-                return end;
+            while let Some(notice) = self.page.notices.pop_front() {
+                if self.features.is_empty() || self.features.contains(&notice.feature) {
+                    self.is_caught_up = false;
+                    return Ok(Message::Notice(notice));
+                }
             }
-            let more = applied.wait_for(|now| now.next_position > self.next);
-            tokio::select! {
-                biased;
-                () = answer.closed() => return End::Unread(Unread),
-                status = admission::interruption(&self.node) => return End::Failed(status),
-                more = more => if more.is_err() {
-                    return End::Failed(admission::stopping_status());
-                },
+            self.page.notices.shrink_to_fit();
+            let last = std::mem::take(&mut self.page.fitted).released();
+            if !self.page.has_more {
+                if !self.is_caught_up {
+                    self.is_caught_up = true;
+                    let next_position = self.page.next;
+                    return Ok(Message::CaughtUp(v1::CaughtUp {
+                        next_position,
+                        filter_failures: None,
+                    }));
+                }
+                self.wait_for_news().await?;
             }
-            // A store under load applies thousands of log entries per second. The pause allows many to be read
-            // together.
-            tokio::time::sleep(limits::WATCH_PAUSE).await;
+            admission::check_serving(&self.node)?;
+            let room = wait_for_room(&self.node, &self.holder, last).await?;
+            let (reader, from, scope) = (self.member.reader(), self.page.next, self.scope);
+            let reading = self.member.offload().run_in(Lane::Reads, move || {
+                let page = reader.notices(from, scope, room.events_max);
+                page.map(|page| UnsentNotices::within(&page, from, &room))
+            });
+            self.page = reading.await.map_err(wire::read_failed)?;
         }
     }
 
-    /// Sends all existing notices from the current position on.
-    async fn catch_up(
-        &mut self,
-        answer: &Answer<v1::WatchResponse>,
-        caught_up: &mut bool,
-    ) -> Result<(), End> {
-        loop {
-            admission::check_serving(&self.node).map_err(End::Failed)?;
-            let (reader, from, scope) = (self.member.reader(), self.next, self.scope);
-            let page = self
-                .member
-                .offload()
-                .run(move || reader.notices(from, scope, limits::NOTICES_PAGE_MAX));
-            let page = page.await.map_err(|error| End::Failed(wire::read_failed(error)))?;
-            self.next = self.next.max(page.next);
-            let wanted = |notice: &v1::Notice| {
-                self.features.is_empty() || self.features.contains(&notice.feature)
-            };
-            for notice in page.notices.iter().map(wire::notice).filter(wanted) {
-                *caught_up = false;
-                answer.send(wrap(Message::Notice(notice))).await.map_err(End::Unread)?;
-            }
-            if !page.more {
-                break;
-            }
+    async fn wait_for_news(&self) -> Result<(), Status> {
+        tokio::select! {
+            biased;
+            status = admission::interruption(&self.node) => return Err(status),
+            () = self.registered.notified() => {}
         }
-        if !*caught_up {
-            *caught_up = true;
-            let message =
-                Message::CaughtUp(v1::CaughtUp { next_position: self.next, filter_failures: None });
-            answer.send(wrap(message)).await.map_err(End::Unread)?;
-        }
+        // A store under load creates thousands of streams per second. The pause allows many to be read together.
+        tokio::time::sleep(limits::WATCH_PAUSE).await;
         Ok(())
+    }
+}
+
+impl UnsentNotices {
+    /// The first notices of the page that was read from this position, as far as the room permits.
+    fn within(page: &NoticePage, from: u64, room: &Room) -> Self {
+        let mut notices: Vec<_> = page.notices.iter().map(wire::notice).collect();
+        let (count, fitted) = room.fit(notices.iter().map(|it| it.encoded_len() + size_of_val(it)));
+        let next = if count == notices.len() {
+            page.next.max(from)
+        } else {
+            // Two notices can have the same position, and stay together.
+            notices[..count].last().map_or(from, |last| last.position + 1)
+        };
+        notices.retain(|notice| notice.position < next);
+        notices.shrink_to_fit();
+        let has_more = page.more || count < page.notices.len();
+        Self { notices: notices.into(), next, has_more, fitted }
     }
 }
 

@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use reckon_api::{Reason, v1};
 use reckon_base::limits;
+use reckon_base::offload::Lane;
 use reckon_delivery::definition::Definition;
 use reckon_delivery::protected::{ERASED, Protector};
 use reckon_delivery::replay::{self, Overtaking, ReplayPlan, Requested};
@@ -43,10 +44,11 @@ impl SubscriptionsService {
         let entries = entries(&leading, &found, from, page_size).await?;
         let next = entries.last().and_then(|last| found.state.parked.first_from(last.version + 1));
         let name = found.name;
-        let revealing = admission::read_state(&leading.member, leading.deadline, move |reader| {
-            let protector = Protector { reader, subscription: &name };
-            Ok(entries.into_iter().map(|entry| parked_event(entry, protector)).collect())
-        });
+        let revealing =
+            admission::read_in(Lane::Reads, &leading.member, leading.deadline, move |reader| {
+                let protector = Protector { reader, subscription: &name };
+                Ok(entries.into_iter().map(|entry| parked_event(entry, protector)).collect())
+            });
         Ok(v1::ListParkedResponse {
             next_page_token: next.map_or_default(|next| next.to_string()),
             parked: found.state.parked.len(),
@@ -218,7 +220,7 @@ async fn entries(
     entries_max: usize,
 ) -> Result<Vec<JournalEntry>, Status> {
     let found = found.clone();
-    admission::read_state(&leading.member, leading.deadline, move |reader| {
+    admission::read_in(Lane::Reads, &leading.member, leading.deadline, move |reader| {
         reader.parked_entries(&found.name, &found.state.parked, from, entries_max)
     })
     .await

@@ -69,7 +69,7 @@ impl ArchivesService {
         } = request;
         let mut selection = Selection::new(stream_id, key)?;
         let mut from = wire::archive_page_token(&page_token)?;
-        let _slot = self.downloads.enter()?;
+        let _slot = self.enter_download()?;
         let (member, deadline) = (&leading.member, leading.deadline);
         selection.require(member, deadline).await?;
         if page_token.is_empty() && !accept_incomplete {

@@ -10,13 +10,14 @@ use std::time::Duration;
 
 pub use reads::{archived_ranges, remaining_archives};
 use reckon_api::v1;
+use reckon_base::budget::{Part, Share};
 use reckon_base::supervise::supervise;
 use reckon_base::{limits, task};
 use reckon_engine::engine::FeatureLevel;
 use reckon_raft::Member;
 use reckon_requests::admission::Admission;
 use reckon_requests::answer::Pages;
-use reckon_requests::in_flight::InFlight;
+use reckon_requests::budgeted;
 use reckon_requests::leading::Router;
 use reckon_requests::pipeline::Pipeline;
 use reckon_requests::refusals::OrStatus as _;
@@ -35,8 +36,6 @@ pub struct ArchivesService {
     router: Arc<Router>,
     importer: Importer,
     archiver: Archiver,
-    /// Separate from the slots of other reads, so that a slow object store does not delay those.
-    downloads: InFlight,
     /// Begins the next sweep.
     deleted: Arc<Notify>,
 }
@@ -46,13 +45,11 @@ serve!(Archives for ArchivesService, data);
 impl ArchivesService {
     /// Creates the service. With an archive URL, it starts the task that sweeps at this interval on the current runtime.
     pub fn new(pipeline: &Pipeline, archiver: Archiver, sweep_interval: Duration) -> Self {
-        let downloads = InFlight::new("archive_reads_max", limits::ARCHIVE_READS_MAX);
         let service = Self {
             admission: pipeline.admission.clone(),
             router: pipeline.router.clone(),
             importer: Importer::new(pipeline),
             archiver,
-            downloads,
             deleted: Arc::default(),
         };
         if service.archiver.check_configured().is_ok() {
@@ -62,6 +59,12 @@ impl ArchivesService {
             }));
         }
         service
+    }
+
+    /// The share of a read, verification or restore, which has one archive in memory at a time.
+    fn enter_download(&self) -> Result<Share, Status> {
+        let bytes = limits::ARCHIVE_BATCH_BYTES;
+        budgeted::admit(self.admission.budget(), Part::States, bytes, "reads of archives")
     }
 }
 

@@ -1,6 +1,7 @@
 //! `List`, `Exists`, `Read` and `Verify`, and what the service `Streams` reports about archives.
 
 use reckon_api::v1;
+use reckon_base::offload::Lane;
 use reckon_base::{limits, task};
 use reckon_engine::engine::{FeatureLevel, ReadError, StateReader};
 use reckon_member::node::Node;
@@ -86,7 +87,7 @@ impl ArchivesService {
         let mut from = wire::archive_page_token(&request.page_token)?;
         let mut selection = Selection::new(request.stream_id, request.key)?;
         let member = admit_call(&self.admission, deadline).await?;
-        let _slot = self.downloads.enter()?;
+        let _slot = self.enter_download()?;
         selection.require(&member, deadline).await?;
         let (mut page, end) = (v1::VerifyArchivesResponse::default(), page_end(deadline));
         while let Some(archive) = selection.find(&member, from, deadline).await? {
@@ -109,7 +110,7 @@ impl ArchivesService {
         let v1::ReadArchiveRequest { stream_id, key, from_version } = request;
         let mut selection = Selection::new(stream_id, key)?;
         let member = admit_call(&self.admission, deadline).await?;
-        let slot = self.downloads.enter()?;
+        let slot = self.enter_download()?;
         selection.require(&member, deadline).await?;
         let ((answer, pages), service) = (Answer::new(1), self.clone());
         task::spawn(async move {
@@ -142,7 +143,7 @@ impl ArchivesService {
             let mut rest = self.archiver.download(&archive.entry, from, end).await.or_status()?;
             while !rest.is_finished() {
                 let stored = rest.take_page();
-                let decrypting = admission::read_state(member, soon(), move |reader| {
+                let decrypting = admission::read_in(Lane::Reads, member, soon(), move |reader| {
                     let plain = stored
                         .into_iter()
                         .map(|event| reader.decrypt(event).map(|event| wire::event(&event)));

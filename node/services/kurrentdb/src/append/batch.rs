@@ -16,6 +16,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use reckon_base::{limits, task};
 use reckon_kurrentdb_api as api;
 use reckon_requests::answer::Pages;
+use reckon_requests::budgeted::UnansweredAppends;
 use reckon_requests::decide::Arrival;
 use reckon_requests::guard::{Permit, Somewhere};
 use reckon_requests::stall;
@@ -44,7 +45,7 @@ struct Batch {
     order: StreamOrder<Append>,
     /// The number and the bytes of all complete appends without an answer.
     in_flight: usize,
-    in_flight_bytes: usize,
+    unanswered: UnansweredAppends,
     unsent: Vec<api::BatchResponse>,
     /// How the call ends after all received appends are answered. `None`: more requests can arrive.
     end: Option<Result<(), Status>>,
@@ -62,7 +63,7 @@ impl Store {
             parts: Parts::default(),
             order: StreamOrder::default(),
             in_flight: 0,
-            in_flight_bytes: 0,
+            unanswered: UnansweredAppends::new(self.admission.budget()),
             unsent: Vec::new(),
             end: None,
         };
@@ -140,7 +141,7 @@ impl Batch {
 
     fn has_capacity(&self) -> bool {
         self.in_flight + self.unsent.len() < limits::APPEND_BATCH_IN_FLIGHT_MAX
-            && self.in_flight_bytes < limits::APPEND_BATCH_IN_FLIGHT_BYTES_MAX
+            && self.unanswered.has_room()
     }
 
     /// Takes a request, and all others that have already arrived.
@@ -166,7 +167,7 @@ impl Batch {
 
     fn enqueue(&mut self, append: Append) {
         self.in_flight += 1;
-        self.in_flight_bytes += append.proposal.bytes;
+        self.unanswered.add(append.proposal.bytes);
         self.order.push(append.proposal.stream_id.clone(), append);
     }
 
@@ -187,7 +188,7 @@ impl Batch {
     fn finish(&mut self, finished: Finished) {
         for (append, result) in finished {
             self.in_flight -= 1;
-            self.in_flight_bytes -= append.proposal.bytes;
+            self.unanswered.remove(append.proposal.bytes);
             self.order.finish(&append.proposal.stream_id);
             // Clients move to another node only if the whole call fails.
             if matches!(&result, Err(Failure::Refused(status)) if is_leaderless(status))

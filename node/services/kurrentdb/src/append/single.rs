@@ -1,8 +1,10 @@
 //! `Append`: one call for one append. The first message names the stream, and each further one is an event.
 
+use reckon_api::calls::codec::Decode;
 use reckon_base::limits;
 use reckon_kurrentdb_api::append_request::Content;
 use reckon_kurrentdb_api::{self as api, append_response};
+use reckon_requests::budgeted::Requests;
 use reckon_requests::decide::Arrival;
 use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::guard::{Permit, Somewhere};
@@ -17,21 +19,20 @@ use crate::refusal::missing;
 
 /// A call with a stream of appended events, whose caller may append somewhere.
 pub(super) struct Upload<M> {
-    pub messages: Streaming<M>,
+    pub messages: Requests<M>,
     pub arrival: Arrival,
     /// `None`: the node checks no rights.
     pub permit: Option<Permit>,
 }
 
-impl<M> Upload<M> {
+impl<M: Decode> Upload<M> {
     pub async fn admit(
         store: &Store,
         path: &'static str,
         request: Request<Streaming<M>>,
     ) -> Result<Self, Status> {
-        let (metadata, extensions, messages) = request.into_parts();
-        let mut request =
-            Request::from_parts(metadata, extensions, Somewhere(Action::StreamAppend));
+        let messages = Requests::of(&request, limits::KURRENTDB_MESSAGE_BYTES_MAX);
+        let mut request = request.map(|_replaced| Somewhere(Action::StreamAppend));
         let permit = store.guard.admit(path, &mut request).await?;
         Ok(Self { messages, arrival: store.admission.arrival(&request), permit })
     }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::sync::Arc;
 
-use futures::StreamExt as _;
+use futures::{StreamExt as _, stream};
 use reckon_api::v1::consume_request::Message as ToStore;
 use reckon_api::v1::consume_response::Message as FromStore;
 use reckon_api::{Reason, v1};
@@ -19,9 +19,9 @@ use reckon_requests::decide::Arrival;
 use reckon_requests::forward::deadline_exceeded;
 use reckon_requests::stall::check_worth_waiting;
 use reckon_security::right::Action;
-use tokio::sync::mpsc;
+use tokio::sync::{mpsc, oneshot};
 use tokio::time::{Instant, timeout, timeout_at};
-use tokio_stream::wrappers::{ReceiverStream, UnboundedReceiverStream};
+use tokio_stream::wrappers::UnboundedReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 use uuid::Uuid;
 
@@ -32,7 +32,8 @@ use crate::needs::Needs;
 use crate::read::{Event, PageBuilder, Presenter, message};
 use crate::refusal::{invalid, missing, shortened, translate_end};
 
-type Answers = mpsc::Sender<Result<Vec<api::ReadResponse>, Status>>;
+/// The client can receive another page. Until then the consumer takes no deliveries, which would have no share.
+type Demand = oneshot::Sender<Result<Vec<api::ReadResponse>, Status>>;
 
 struct Consumer {
     store: Store,
@@ -41,6 +42,9 @@ struct Consumer {
     open: v1::OpenConsumer,
     presenter: Presenter,
     attachment: Attachment,
+    /// Closed when the client has ended the call.
+    demands: mpsc::Receiver<Demand>,
+    demand: Option<Demand>,
     /// The client has ended its requests.
     has_left: bool,
     has_encrypted_events: bool,
@@ -51,8 +55,15 @@ struct Attachment {
     /// Only sent deliveries are settled, which bounds this channel.
     requests: mpsc::UnboundedSender<Result<v1::ConsumeRequest, Status>>,
     answers: Pages<v1::ConsumeResponse>,
-    unsent: VecDeque<v1::Delivery>,
+    unsent: Unsent,
     sent: Sent,
+}
+
+#[derive(Default)]
+struct Unsent {
+    /// The deliveries before the following ones.
+    page: PageBuilder,
+    deliveries: VecDeque<v1::Delivery>,
 }
 
 /// The latest delivery for each id by which the client settles events.
@@ -99,9 +110,8 @@ pub async fn answer(
         open.user = user[..user.floor_char_boundary(limits::SUBSCRIPTION_NAME_BYTES_MAX)]
             .replace(char::is_control, "");
         let attachment = name.explain(Attachment::open(store, &group, &open).await)?;
-        let (answers, receiver) = mpsc::channel(1);
+        let (asking, demands) = mpsc::channel(1);
         let confirmation = message(Content::Confirmation(api::Text { text: name.full_name() }));
-        answers.try_send(Ok(vec![confirmation])).expect("the channel is new");
         task::spawn(
             Consumer {
                 store: store.clone(),
@@ -109,46 +119,60 @@ pub async fn answer(
                 open,
                 presenter,
                 attachment,
+                demands,
+                demand: None,
                 has_left: false,
                 has_encrypted_events: false,
             }
-            .run(requests, answers),
+            .run(requests),
         );
-        Ok(ReceiverStream::new(receiver).boxed())
+        let pages = stream::unfold(asking, |asking| async move {
+            let (demand, page) = oneshot::channel();
+            asking.send(demand).await.ok()?;
+            Some((page.await.ok()?, asking))
+        });
+        Ok(stream::iter([Ok(vec![confirmation])]).chain(pages).boxed())
     };
     Ok(hand_over_pages(store.guard.streamed(path, request, consume).await?.map(translate_end)))
 }
 
 impl Consumer {
     /// The call always ends with an error, because the Rust client panics otherwise.
-    async fn run(mut self, mut requests: Streaming<groups::ConsumeRequest>, answers: Answers) {
+    async fn run(mut self, mut requests: Streaming<groups::ConsumeRequest>) {
         let end = loop {
-            if let Err(status) = self.step(&mut requests, &answers).await {
+            if let Err(status) = self.step(&mut requests).await {
                 break status;
             }
         };
         // The subscription ignores settlements that arrive after their consumer has stopped to read.
-        let Attachment { requests, answers: rest, .. } = self.attachment;
-        drop(requests);
+        let Attachment { requests, answers: rest, unsent, .. } = self.attachment;
+        drop((requests, unsent));
         let _ = timeout(self.store.admission.request_timeout(), rest.count()).await;
+        let demand = if self.demand.is_some() { self.demand } else { self.demands.recv().await };
+        let Some(mut demand) = demand else { return };
         if self.has_left {
             // Clients end their requests, and then cancel the call. They would raise a status that arrives in between.
-            let _ = timeout(self.store.admission.request_timeout(), answers.closed()).await;
+            let _ = timeout(self.store.admission.request_timeout(), demand.closed()).await;
         }
-        let _ = answers.send_timeout(Err(end), limits::READ_STALL_MAX).await;
+        let _ = demand.send(Err(end));
     }
 
     async fn step(
         &mut self,
         requests: &mut Streaming<groups::ConsumeRequest>,
-        answers: &Answers,
     ) -> Result<(), Status> {
-        let has_unsent = !self.attachment.unsent.is_empty();
+        let is_asked = self.demand.is_some();
+        let Attachment { answers, unsent, sent, .. } = &mut self.attachment;
+        let has_unsent = !unsent.deliveries.is_empty();
         tokio::select! {
             biased;
-            () = answers.closed(), if !has_unsent => {
-                self.settle_rest(requests);
-                Err(self.group.name.dropped("has lost this consumer"))
+            demand = self.demands.recv() => {
+                self.demand = demand;
+                if self.demand.is_none() {
+                    self.settle_rest(requests);
+                    return Err(self.group.name.dropped("has lost this consumer"));
+                }
+                Ok(())
             }
             request = requests.message() => match request {
                 Ok(Some(request)) => self.settle(request),
@@ -161,18 +185,17 @@ impl Consumer {
                     Err(broken)
                 }
             },
-            space = answers.reserve(), if has_unsent => {
-                let Ok(space) = space else {
-                    self.attachment.unsent.clear();
-                    return Ok(());
-                };
-                space.send(Ok(self.next_page().await?));
+            page = unsent.next_page(&mut self.presenter, sent), if is_asked && has_unsent => {
+                let page = page?;
+                // The next step notices a call that has ended.
+                let _ = self.demand.take().map(|demand| demand.send(Ok(page)));
                 Ok(())
             }
-            answer = self.attachment.answers.next(), if !has_unsent => match answer {
+            answer = answers.next(), if is_asked && !has_unsent => match answer {
                 Some(Ok(answer)) => {
                     if let Some(FromStore::Deliveries(it)) = answer.message {
-                        self.attachment.unsent = it.deliveries.into();
+                        self.has_encrypted_events |= it.deliveries.iter().any(is_encrypted);
+                        self.attachment.unsent.deliveries = it.deliveries.into();
                     }
                     Ok(())
                 }
@@ -198,20 +221,6 @@ impl Consumer {
         while let Some(Ok(Some(request))) = futures::FutureExt::now_or_never(requests.message()) {
             let _ = self.settle(request);
         }
-    }
-
-    async fn next_page(&mut self) -> Result<Vec<api::ReadResponse>, Status> {
-        let mut page = PageBuilder::default();
-        while !page.is_full()
-            && let Some(v1::Delivery { event: Some(event), id, attempt, .. }) =
-                self.attachment.unsent.pop_front()
-        {
-            self.has_encrypted_events |= !event.encryption_key.is_empty();
-            let (event, retries) = (Event::of_group(event), Some(attempt.saturating_sub(1)));
-            let settled_by = self.presenter.present(&event.fields(), retries, &mut page).await?;
-            self.attachment.sent.insert(settled_by, id);
-        }
-        Ok(page.finish())
     }
 
     async fn attach_again(&mut self, mut refused: Status) -> Result<(), Status> {
@@ -263,7 +272,7 @@ impl Attachment {
                 return Err(group.name.full());
             }
         }
-        Ok(Self { requests, answers, unsent: VecDeque::new(), sent: Sent::default() })
+        Ok(Self { requests, answers, unsent: Unsent::default(), sent: Sent::default() })
     }
 
     /// Ids without a pending delivery are ignored: their events are delivered again.
@@ -306,6 +315,32 @@ fn check_unchanged(group: &Group, current: Option<&v1::Subscription>) -> Result<
         Ok(())
     } else {
         Err(group.name.dropped("was dropped"))
+    }
+}
+
+fn is_encrypted(delivery: &v1::Delivery) -> bool {
+    delivery.event.as_ref().is_some_and(|event| !event.encryption_key.is_empty())
+}
+
+impl Unsent {
+    /// Cancel-safe, because the target of a link can wait long for its turn in the budget.
+    async fn next_page(
+        &mut self,
+        presenter: &mut Presenter,
+        sent: &mut Sent,
+    ) -> Result<Vec<api::ReadResponse>, Status> {
+        while !self.page.is_full()
+            && let Some(delivery) = self.deliveries.front()
+        {
+            if let Some(event) = delivery.event.clone().map(Event::of_group) {
+                let retries = Some(delivery.attempt.saturating_sub(1));
+                let settled_by =
+                    presenter.present(&event.fields(), retries, &mut self.page).await?;
+                sent.insert(settled_by, delivery.id);
+            }
+            self.deliveries.pop_front();
+        }
+        Ok(std::mem::take(&mut self.page).finish())
     }
 }
 

@@ -110,7 +110,8 @@ impl Cursor {
                     if let Source::View { index: Index::Streams(_), .. } = self.selection.source {
                         let (member, events) = (self.store.admission.open_store()?, batch.events);
                         let keep = move |reader: &StateReader| keep_first_events(reader, events);
-                        batch.events = Box::pin(admission::read_state(
+                        batch.events = Box::pin(admission::read_in(
+                            Lane::Reads,
                             &member,
                             self.store.step_deadline(),
                             keep,

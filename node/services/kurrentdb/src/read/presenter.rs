@@ -2,11 +2,14 @@
 
 use std::sync::Arc;
 
+use reckon_base::limits;
 use reckon_engine::engine::{ReadError, RecordedEvent, StateReader, StreamRead};
 use reckon_kurrentdb_api as api;
 use reckon_requests::callers::Caller;
+use reckon_requests::{admission, wire};
 use reckon_retention::stream_metadata::{self, StreamLimits};
 use reckon_security::right::{Action, Resource};
+use tokio::time::Instant;
 use tonic::{Request, Status};
 use uuid::Uuid;
 
@@ -71,7 +74,8 @@ impl Presenter {
         page: &mut PageBuilder,
     ) -> Result<Uuid, Status> {
         let is_resolved = self.resolves_links && stored.event_type == api::LINK_TYPE;
-        let target = if is_resolved { Box::pin(self.resolve(stored.data)).await? } else { None };
+        let target =
+            if is_resolved { Box::pin(self.resolve(stored.data, page)).await? } else { None };
         self.has_encrypted_targets |=
             matches!(&target, Some(Event::Stored(event)) if event.key_id().is_some());
         let of_view = self.view.as_mut().map(|view| view.link_to(stored));
@@ -86,7 +90,7 @@ impl Presenter {
     }
 
     /// The target of a link. `None`: it is not readable, or the caller may not read it.
-    async fn resolve(&self, data: &[u8]) -> Result<Option<Event>, Status> {
+    async fn resolve(&self, data: &[u8], page: &mut PageBuilder) -> Result<Option<Event>, Status> {
         let parts = str::from_utf8(data).ok().and_then(|text| text.split_once('@'));
         let Some((Ok(version), stream_id)) = parts.map(|(version, name)| (version.parse(), name))
         else {
@@ -99,10 +103,20 @@ impl Presenter {
             return Ok(None);
         }
         let (stream_id, now_us) = (stream_id.to_owned(), self.store.now_us());
-        let found = self
-            .store
-            .look_up(move |reader| shown_event(reader, &stream_id, version, now_us))
-            .await?;
+        let find = move |reader: &StateReader| shown_event(reader, &stream_id, version, now_us);
+        if page.cover_targets(&self.store.holder) {
+            return Ok(self.store.look_up(find).await?.map(Event::Stored));
+        }
+        let find_with_size = move |reader: &StateReader| {
+            let found = find(reader).map_err(wire::read_failed)?;
+            let bytes = found.as_ref().map_or(0, RecordedEvent::bytes);
+            Ok((found, bytes))
+        };
+        let member = self.store.admission.open_store()?;
+        let deadline = Instant::now() + limits::KURRENTDB_TURN_WAIT_MAX;
+        let (found, fitted) =
+            admission::read_in_turn(&member, &self.store.holder, deadline, find_with_size).await?;
+        page.end_with_target(fitted);
         Ok(found.map(Event::Stored))
     }
 }

@@ -1,10 +1,8 @@
 //! Estimates the memory of a request before it is decoded. An element of a list can have two bytes on the wire, and two
 //! hundred in memory.
 
-use std::sync::OnceLock;
-
 use prost::encoding::{DecodeContext, WireType, decode_key, decode_varint, skip_field};
-use prost_reflect::{DescriptorPool, FieldDescriptor, Kind, MessageDescriptor, MethodDescriptor};
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
 use reckon_api::Reason;
 use reckon_base::limits::DECODED_BYTES_MAX;
 use tonic::Status;
@@ -16,27 +14,6 @@ const TEXT_BYTES: usize = 32;
 const NUMBER_BYTES: usize = 8;
 /// The decoder refuses deeper messages.
 const DEPTH_MAX: usize = 100;
-
-/// The descriptors of a protocol. They are decoded for the first large request.
-#[derive(Debug)]
-pub struct Protocol {
-    encoded: &'static [u8],
-    pool: OnceLock<DescriptorPool>,
-}
-
-impl Protocol {
-    pub const fn new(file_descriptor_set: &'static [u8]) -> Self {
-        Self { encoded: file_descriptor_set, pool: OnceLock::new() }
-    }
-
-    pub(super) fn method(&self, path: &str) -> Option<MethodDescriptor> {
-        let decode =
-            || DescriptorPool::decode(self.encoded).expect("the descriptors are generated");
-        let (service, method) = path.strip_prefix('/')?.split_once('/')?;
-        let service = self.pool.get_or_init(decode).get_service_by_name(service)?;
-        service.methods().find(|it| it.name() == method)
-    }
-}
 
 /// The bytes of the structures of a request, without the contents of its fields. Refuses a request with too many.
 pub(super) fn measure(message: &MessageDescriptor, encoded: &[u8]) -> Result<usize, Status> {
@@ -108,14 +85,16 @@ mod tests {
     use reckon_base::limits::{APPEND_EVENTS_MAX, TAGS_MAX};
 
     use super::*;
+    use crate::budgeted::method::Method;
 
     fn measure_append(events: usize, tags: usize) -> Result<usize, Status> {
-        static PROTOCOL: Protocol = Protocol::new(v1::FILE_DESCRIPTOR_SET);
         let event = v1::NewEvent { tags: vec![String::new(); tags], ..Default::default() };
         let append = v1::StreamAppend { events: vec![event; events], ..Default::default() };
         let request = v1::AppendRequest { appends: vec![append], ..Default::default() };
-        let method = PROTOCOL.method("/reckon.v1.Streams/Append").unwrap();
-        measure(&method.input(), &request.encode_to_vec())
+        measure(
+            &Method::named("Streams/Append").descriptor().unwrap().input(),
+            &request.encode_to_vec(),
+        )
     }
 
     #[test]

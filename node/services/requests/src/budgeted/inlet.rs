@@ -1,23 +1,22 @@
-//! The body of a request. Small messages pass as they arrive. A large one takes a share, and passes once it is measured.
+//! The body of a request. The first small messages pass as they arrive. Any other takes a share, and a large one passes
+//! once it is measured.
 //!
 //! A request without a share is refused. It cannot wait, because its unread bytes would block its whole connection.
 
 use std::pin::Pin;
-use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use bytes::{Buf as _, Bytes, BytesMut};
-use http::Uri;
 use http_body::{Body as HttpBody, Frame};
-use parking_lot::Mutex;
 use reckon_api::Reason;
 use reckon_base::budget::{Budget, Part, Share};
 use reckon_base::limits;
-use tokio::time::{Instant, Sleep, sleep};
+use tokio::time::{Sleep, sleep};
 use tonic::Status;
 use tonic::body::Body;
 
-use super::decoded::{Protocol, measure};
+use super::decoded::measure;
+use super::method::Method;
 
 /// A flag, and the length of the message.
 pub(super) const HEADER_BYTES: usize = 5;
@@ -25,45 +24,74 @@ pub(super) const HEADER_BYTES: usize = 5;
 pub(super) struct Inlet {
     body: Body,
     budget: Budget,
-    protocol: &'static Protocol,
-    uri: Uri,
+    method: Method,
+    /// The bytes that may still pass without a share.
+    uncounted_bytes: usize,
+    /// The bytes of [`Part::Requests`] in `until_answer`.
+    own_bytes: usize,
     /// Received, and neither passed nor collected.
     unread: Bytes,
-    /// The bytes of a small message that have not passed yet.
+    /// The bytes of a message without a share that have not passed yet.
     passing_bytes: usize,
-    /// The beginning of a header, or of a large message with its header.
+    /// The beginning of a header, or of a counted message with its header.
     collected: BytesMut,
-    /// The share of the large message that is arriving, and the time by which its next bytes are due.
-    arriving: Option<(Share, Pin<Box<Sleep>>)>,
-    until_answer: Arc<Mutex<Vec<Share>>>,
+    /// The share of the message that is arriving.
+    arriving: Option<Share>,
+    /// The share of the requests that the handler keeps until their rest arrives.
+    incomplete: Option<Share>,
+    /// When the next bytes are due, while one of these two shares waits for them.
+    due: Option<Pin<Box<Sleep>>>,
+    until_answer: Vec<Share>,
+    has_passed_large: bool,
 }
 
 impl Inlet {
-    pub fn new(body: Body, budget: Budget, protocol: &'static Protocol, uri: Uri) -> Self {
+    pub fn new(body: Body, budget: Budget, method: Method) -> Self {
         Self {
             body,
             budget,
-            protocol,
-            uri,
+            method,
+            uncounted_bytes: limits::UNCOUNTED_REQUEST_BYTES,
+            own_bytes: 0,
             unread: Bytes::new(),
             passing_bytes: 0,
             collected: BytesMut::new(),
             arriving: None,
-            until_answer: Arc::default(),
+            incomplete: None,
+            due: None,
+            until_answer: Vec::new(),
+            has_passed_large: false,
         }
     }
 
-    /// The shares of the requests that the answer waits for.
-    pub fn shares_until_answer(&self) -> Arc<Mutex<Vec<Share>>> {
-        Arc::clone(&self.until_answer)
+    /// Gives back the shares of the requests that the answer has waited for.
+    pub fn note_answer(&mut self) {
+        self.until_answer.clear();
+        self.own_bytes = 0;
+    }
+
+    /// Whether a large message has passed since the last call. It has had a frame of its own.
+    pub fn take_passed_large(&mut self) -> bool {
+        std::mem::take(&mut self.has_passed_large)
+    }
+
+    /// Counts the requests that the handler keeps until their rest arrives. Returns whether they have room.
+    pub fn keep_incomplete(&mut self, bytes: usize) -> bool {
+        if bytes <= limits::UNCOUNTED_REQUEST_BYTES {
+            self.incomplete = None;
+            return true;
+        }
+        self.incomplete
+            .get_or_insert_with(|| self.budget.charge(Part::Requests, 0))
+            .try_resize(bytes)
     }
 
     /// Takes the next bytes that may pass. `None`: all received ones are collected.
     fn take_passing(&mut self) -> Result<Option<Bytes>, Status> {
         if self.collected.is_empty() {
             let mut end = self.passing_bytes;
-            while let Some(bytes) =
-                self.unread.get(end..).and_then(length).filter(|it| is_small(*it))
+            while let Some(bytes) = self.unread.get(end..).and_then(length)
+                && self.let_pass(bytes)
             {
                 end += HEADER_BYTES + bytes;
             }
@@ -75,14 +103,12 @@ impl Inlet {
         }
         self.collect_up_to(HEADER_BYTES);
         let Some(bytes) = length(&self.collected) else { return Ok(None) };
-        if is_small(bytes) {
+        if self.let_pass(bytes) {
             self.passing_bytes = bytes;
             return Ok(Some(std::mem::take(&mut self.collected).freeze()));
         }
         if self.arriving.is_none() {
-            // The decoder copies the message, and the handler encodes it again.
-            let share = self.admit(2 * bytes)?;
-            self.arriving = Some((share, Box::pin(sleep(limits::READ_STALL_MAX))));
+            self.arriving = Some(self.admit(bytes)?);
             self.collected.reserve(bytes);
         }
         self.collect_up_to(HEADER_BYTES + bytes);
@@ -90,32 +116,68 @@ impl Inlet {
             return Ok(None);
         }
         let message = std::mem::take(&mut self.collected).freeze();
-        let share = self.arriving.take().map(|(share, _due)| share);
-        if let Some(method) = self.protocol.method(self.uri.path()) {
-            let decoded_bytes = measure(&method.input(), &message[HEADER_BYTES..])?;
-            // A call with many answers limits its unanswered requests itself.
-            if !(method.is_client_streaming() && method.is_server_streaming()) {
-                let decoded = self.budget.charge(Part::Requests, decoded_bytes);
-                self.until_answer.lock().extend(share.into_iter().chain([decoded]));
-            }
+        let share = self.arriving.take();
+        let is_large = bytes > limits::SMALL_REQUEST_BYTES_MAX;
+        self.has_passed_large = is_large;
+        let decoded = match self.method.descriptor().filter(|_| is_large) {
+            Some(method) => Some(measure(&method.input(), &message[HEADER_BYTES..])?),
+            None => None,
+        };
+        if !self.method.is_duplex() {
+            self.own_bytes += decoded.unwrap_or(0);
+            let decoded = decoded.map(|bytes| self.budget.charge(Part::Requests, bytes));
+            self.until_answer.extend(share.into_iter().chain(decoded));
         }
         Ok(Some(message))
     }
 
-    /// A call is not refused because of its own earlier messages. Its handler limits their sum.
-    fn admit(&self, bytes: usize) -> Result<Share, Status> {
-        let own_bytes: usize = self.until_answer.lock().iter().map(Share::bytes).sum();
-        if own_bytes > 0 && own_bytes == self.budget.used_by(Part::Requests) {
-            return Ok(self.budget.charge(Part::Requests, bytes));
+    /// Returns whether a message passes without a share. The handler of a duplex call counts its unanswered requests, and
+    /// the decoder refuses a message above the largest limit by its header.
+    fn let_pass(&mut self, bytes: usize) -> bool {
+        if let Some(left) = self.uncounted_bytes.checked_sub(HEADER_BYTES + bytes) {
+            self.uncounted_bytes = left;
+            return true;
         }
-        super::admit(&self.budget, Part::Requests, bytes, "requests of this size")
+        bytes > limits::KURRENTDB_MESSAGE_BYTES_MAX
+            || (bytes <= limits::SMALL_REQUEST_BYTES_MAX && self.method.is_duplex())
     }
 
-    /// Fails if a large message has stopped arriving, so that it does not keep its share.
+    /// A call is not refused because of its own earlier messages. Its handler limits their sum.
+    fn admit(&mut self, message_bytes: usize) -> Result<Share, Status> {
+        let bytes = super::request_share_bytes(HEADER_BYTES + message_bytes);
+        if message_bytes <= limits::SMALL_REQUEST_BYTES_MAX
+            && let Some(share) = self.budget.try_take(Part::Appends, bytes)
+        {
+            return Ok(share);
+        }
+        // Each duplex call may overdraw its part by one append.
+        let what = "requests of this size";
+        let bearable =
+            self.budget.capacity(Part::Requests).max(limits::APPEND_BATCH_IN_FLIGHT_BYTES_MAX);
+        if self.method.is_duplex() && self.budget.used_by(Part::Appends) > bearable {
+            return Err(super::refusal(&self.budget, Part::Requests, bytes, what));
+        }
+        let own_bytes = self.own_bytes + self.incomplete.as_ref().map_or(0, Share::bytes);
+        let is_alone = own_bytes > 0 && own_bytes == self.budget.used_by(Part::Requests);
+        let share = if is_alone {
+            self.budget.charge(Part::Requests, bytes)
+        } else {
+            super::admit(&self.budget, Part::Requests, bytes, what)?
+        };
+        if !self.method.is_duplex() {
+            self.own_bytes += bytes;
+        }
+        Ok(share)
+    }
+
+    /// Fails if a request has stopped arriving, so that it does not keep its share.
     fn poll_stall(&mut self, context: &mut Context<'_>) -> Poll<Status> {
-        let Some((_share, due)) = &mut self.arriving else { return Poll::Pending };
+        if self.arriving.is_none() && self.incomplete.is_none() {
+            return Poll::Pending;
+        }
+        let due = self.due.get_or_insert_with(|| Box::pin(sleep(limits::READ_STALL_MAX)));
         ready!(due.as_mut().poll(context));
-        self.arriving = None;
+        (self.arriving, self.incomplete) = (None, None);
         let seconds = limits::READ_STALL_MAX.as_secs();
         Poll::Ready(
             Reason::DeadlineExceeded
@@ -144,9 +206,7 @@ impl HttpBody for Inlet {
             let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(context) else {
                 return self.poll_stall(context).map(|stalled| Some(Err(stalled)));
             };
-            if let Some((_share, due)) = &mut self.arriving {
-                due.as_mut().reset(Instant::now() + limits::READ_STALL_MAX);
-            }
+            self.due = None;
             match frame.transpose()?.map(Frame::into_data) {
                 Some(Ok(data)) => self.unread = data,
                 _ if !self.collected.is_empty() => {
@@ -163,18 +223,13 @@ pub(super) fn length(framed: &[u8]) -> Option<usize> {
     usize::try_from(framed.get(1..HEADER_BYTES)?.get_u32()).ok()
 }
 
-/// The decoder refuses a message above the largest limit by its header.
-const fn is_small(bytes: usize) -> bool {
-    bytes <= limits::SMALL_REQUEST_BYTES_MAX || bytes > limits::KURRENTDB_MESSAGE_BYTES_MAX
-}
-
 #[cfg(test)]
 mod tests {
     use futures::stream;
     use http_body_util::{BodyExt as _, StreamBody};
-    use reckon_api::v1;
 
     use super::*;
+    use crate::budgeted::requests::{Requests, SharedInlet};
 
     const LARGE: usize = limits::SMALL_REQUEST_BYTES_MAX + 1;
 
@@ -186,21 +241,22 @@ mod tests {
     }
 
     fn inlet(sent: &Bytes, chunk_bytes: usize, budget: &Budget, method: &str) -> Inlet {
-        static PROTOCOL: Protocol = Protocol::new(v1::FILE_DESCRIPTOR_SET);
         let chunks = sent.chunks(chunk_bytes).map(Bytes::copy_from_slice).map(Frame::data);
         let chunks = stream::iter(chunks.map(Ok::<_, Status>).collect::<Vec<_>>());
-        let uri = format!("/reckon.v1.Streams/{method}").parse().unwrap();
-        Inlet::new(Body::new(StreamBody::new(chunks)), budget.clone(), &PROTOCOL, uri)
+        let method = Method::named(&format!("Streams/{method}"));
+        Inlet::new(Body::new(StreamBody::new(chunks)), budget.clone(), method)
     }
 
     #[tokio::test]
     async fn bytes_pass_unchanged_in_any_chunks() {
-        let sent = framed(&[0, 3, LARGE, LARGE, 1, 0, 20, LARGE]);
-        for chunk_bytes in [1, 2, 3, 7, 16_384, sent.len()] {
-            let budget = Budget::new(1);
-            let passed = inlet(&sent, chunk_bytes, &budget, "AppendBatch").collect().await;
-            assert_eq!(passed.unwrap().to_bytes(), sent, "{chunk_bytes}");
-            assert_eq!(budget.used_bytes(), 0);
+        let sent = framed(&[0, 3, LARGE, LARGE, 1, 4_000, 4_000, 0, 100, 20, LARGE]);
+        for method in ["Append", "AppendBatch"] {
+            for chunk_bytes in [1, 2, 3, 7, 16_384, sent.len()] {
+                let budget = Budget::new(1);
+                let passed = inlet(&sent, chunk_bytes, &budget, method).collect().await;
+                assert_eq!(passed.unwrap().to_bytes(), sent, "{method} {chunk_bytes}");
+                assert_eq!(budget.used_bytes(), 0);
+            }
         }
     }
 
@@ -218,13 +274,49 @@ mod tests {
     #[tokio::test]
     async fn unanswered_request_keeps_its_share() {
         let budget = Budget::new(1);
-        let first = inlet(&framed(&[LARGE, LARGE]), 100, &budget, "Append");
-        let unanswered = first.shares_until_answer();
-        first.collect().await.unwrap();
+        let mut first = inlet(&framed(&[LARGE, LARGE]), 100, &budget, "Append");
+        (&mut first).collect().await.unwrap();
         let refused = inlet(&framed(&[LARGE]), 100, &budget, "Append").collect().await.unwrap_err();
         assert_eq!(Reason::of(&refused), Some(Reason::TooManyRequests));
-        inlet(&framed(&[LARGE - 1]), 100, &budget, "Append").collect().await.unwrap();
-        drop(unanswered);
+        let mut second = inlet(&framed(&[LARGE - 1]), 100, &budget, "Append");
+        (&mut second).collect().await.unwrap();
+        inlet(&framed(&[1_000; 5]), 100, &budget, "Append").collect().await.unwrap_err();
+        inlet(&framed(&[1_000; 4]), 100, &budget, "Append").collect().await.unwrap();
+        first.note_answer();
+        second.note_answer();
         assert_eq!(budget.used_bytes(), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn incomplete_request_keeps_share_until_it_stalls() {
+        let budget = Budget::new(1);
+        let [mut first, mut other] =
+            [(); 2].map(|()| inlet(&framed(&[LARGE]), 100, &budget, "AppendBatch"));
+        assert!(first.keep_incomplete(LARGE) && !other.keep_incomplete(LARGE));
+        other.frame().await.unwrap().unwrap_err();
+        first.frame().await.unwrap().unwrap();
+        first.body = Body::new(StreamBody::new(stream::pending::<Result<Frame<Bytes>, Status>>()));
+        first.frame().await.unwrap().unwrap_err();
+        assert_eq!(budget.used_bytes(), 0);
+    }
+
+    #[tokio::test]
+    async fn overdrawn_appends_stop_large_batched_requests() {
+        let budget = Budget::new(1);
+        let _overdrawn = budget.charge(Part::Appends, 4 * limits::APPEND_BYTES_MAX);
+        inlet(&framed(&[LARGE]), 100, &budget, "AppendBatch").collect().await.unwrap_err();
+        inlet(&framed(&[LARGE - 1]), 100, &budget, "AppendBatch").collect().await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn idle_call_keeps_no_large_buffer() {
+        let sent = framed(&[3, LARGE, 5, LARGE, 7]);
+        let shared = SharedInlet::new(inlet(&sent, sent.len(), &Budget::new(1), "AppendBatch"));
+        let mut requests = Requests::<Bytes>::of_inlet(shared, 2 * LARGE);
+        for bytes in [3, LARGE, 5, LARGE, 7] {
+            let message = requests.message().await.unwrap().unwrap();
+            assert_eq!((message.len(), message.is_unique()), (bytes, bytes == LARGE));
+        }
+        assert!(requests.message().await.unwrap().is_none());
     }
 }

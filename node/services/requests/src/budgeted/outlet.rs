@@ -16,8 +16,11 @@ use tokio::time::Instant;
 use tonic::Status;
 use tonic::body::Body;
 
-#[derive(Debug, Default)]
+use super::method::Method;
+
+#[derive(Debug)]
 pub(super) struct Outlet {
+    method: Method,
     /// `None`: the handler has not answered yet, or the budget has ended the call.
     sending: Mutex<Option<Sending>>,
     has_received_much: AtomicBool,
@@ -37,6 +40,10 @@ struct OutletBody(Arc<Outlet>);
 type Polled = Poll<Option<Result<Frame<Bytes>, Status>>>;
 
 impl Outlet {
+    pub const fn new(method: Method) -> Self {
+        Self { method, sending: Mutex::new(None), has_received_much: AtomicBool::new(false) }
+    }
+
     pub fn open(self: Arc<Self>, source: Body, holder: Holder) -> Body {
         if source.is_end_stream() {
             return source;
@@ -54,7 +61,8 @@ impl Outlet {
             let Some(data) = frame.as_ref().and_then(Frame::data_ref).filter(is_large) else {
                 return Poll::Ready(frame.map(Ok));
             };
-            (data.clone(), sending.holder.charge_answer(data.len()).ok_or_else(reset)?)
+            let may_drop = || data.len() > limits::ANSWER_PIECE_BYTES && self.method.only_reads();
+            (data.clone(), sending.holder.charge_answer(data.len(), may_drop).ok_or_else(reset)?)
         };
         let piece = rest.split_to(rest.len().min(limits::ANSWER_PIECE_BYTES));
         if rest.is_empty() {
@@ -76,7 +84,9 @@ impl Call for Outlet {
         // A locked answer is being sent.
         let Some(mut sending) = self.sending.try_lock() else { return };
         let is_stalled = |it: &mut Sending| it.passed_at.is_some_and(|at| at.elapsed() >= patience);
-        if sending.take_if(is_stalled).is_some() {
+        // After a reset, a library of gRPC may repeat a call that has had no answer.
+        let may_end = || self.method.has_many_answers() || self.method.only_reads();
+        if sending.take_if(|it| is_stalled(it) && may_end()).is_some() {
             tracing::info!("a call is ended, because its client does not read and memory is short");
         }
     }
@@ -112,8 +122,8 @@ mod tests {
 
     const MESSAGE_BYTES: usize = 1 << 20;
 
-    fn answer(budget: &Budget) -> Body {
-        let outlet = Arc::new(Outlet::default());
+    fn answer(budget: &Budget, method: &str) -> Body {
+        let outlet = Arc::new(Outlet::new(Method::named(method)));
         let holder = budget.holder(Some(Arc::downgrade(&outlet) as Weak<dyn Call>));
         outlet.open(Body::new(Full::new(Bytes::from(vec![7; MESSAGE_BYTES]))), holder)
     }
@@ -121,17 +131,29 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn stalled_answer_ends_only_for_a_waiter() {
         let budget = Budget::new(1);
-        let mut slow = answer(&budget);
+        let mut slow = answer(&budget, "Streams/GetEvent");
         slow.frame().await.unwrap().unwrap();
         tokio::time::advance(Duration::from_hours(1)).await;
         let rest = slow.collect().await.unwrap().to_bytes();
         assert_eq!(rest.len(), MESSAGE_BYTES - limits::ANSWER_PIECE_BYTES);
 
-        let mut stalled = answer(&budget);
+        let mut stalled = answer(&budget, "Streams/GetEvent");
         stalled.frame().await.unwrap().unwrap();
         assert_eq!(budget.used_bytes(), MESSAGE_BYTES);
         drop(budget.holder(None).take(1).await);
         assert_eq!(budget.used_bytes(), 0);
         assert_eq!(stalled.frame().await.unwrap().unwrap_err().code(), Code::Unavailable);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn answer_of_a_change_is_never_reset() {
+        let budget = Budget::new(1);
+        let mut stalled = answer(&budget, "Streams/Append");
+        stalled.frame().await.unwrap().unwrap();
+        answer(&budget, "Streams/GetEvent").frame().await.unwrap().unwrap_err();
+        answer(&budget, "Streams/Append").collect().await.unwrap();
+        tokio::time::advance(Duration::from_hours(1)).await;
+        budget.end_stalled_calls();
+        stalled.collect().await.unwrap();
     }
 }

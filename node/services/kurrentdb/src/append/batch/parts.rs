@@ -51,6 +51,9 @@ impl Parts {
             correlation_id.to_uuid().ok_or_else(|| missing("the correlation id of an append"))?;
         let earlier = if self.open.is_empty() { None } else { self.open.remove(&key) };
         self.bytes -= earlier.as_ref().map_or(0, |(_, proposal)| held_bytes(proposal));
+        if earlier.is_some() {
+            upload.messages.keep_incomplete(self.bytes);
+        }
         let (target, proposal) = earlier.unwrap_or_else(|| {
             let mut target = part.target.unwrap_or_default();
             let proposal = Proposal::of(&target).and_then(|it| upload.check(&it).map(|()| it));
@@ -71,7 +74,7 @@ impl Parts {
             Ok(proposal)
         });
         if !part.is_final {
-            self.keep(key, target, proposal)?;
+            self.keep(key, target, proposal, upload)?;
             return Ok(Assembled::Incomplete);
         }
         let timeout = timeout(target.limit, store);
@@ -96,6 +99,7 @@ impl Parts {
         key: Uuid,
         target: api::Target,
         mut proposal: Result<Proposal, Status>,
+        upload: &Upload<api::BatchRequest>,
     ) -> Result<(), Status> {
         let (appends_max, bytes_max) =
             (limits::KURRENTDB_OPEN_APPENDS_MAX, limits::APPEND_BATCH_IN_FLIGHT_BYTES_MAX);
@@ -105,9 +109,11 @@ impl Parts {
             );
             return Err(Status::invalid_argument(message));
         }
-        if self.bytes + held_bytes(&proposal) > bytes_max {
+        let bytes = self.bytes + held_bytes(&proposal);
+        if bytes > bytes_max || !upload.messages.keep_incomplete(bytes) {
             let message = format!(
-                "the incomplete appends of the call have more than {bytes_max} bytes; retry"
+                "the incomplete appends of the call have more than {bytes_max} bytes, or more than the memory of this node \
+                 has room for; retry"
             );
             proposal = Err(Reason::TooManyRequests.plain(message));
         }
