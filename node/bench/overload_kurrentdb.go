@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"strings"
 
 	"google.golang.org/grpc"
 	"google.golang.org/protobuf/encoding/prototext"
@@ -32,67 +33,87 @@ func readDescriptors(path string) *protoregistry.Files {
 
 func readKurrentDB(ctx context.Context, it reader, next func(int) bool) error {
 	request := fmt.Sprintf(`options{stream{stream{name:%q} revision:%d} count:%d}`, stream, it.received, 10*wanted)
-	return send(ctx, it.conn, streamsService, "Read", next, request)
+	return begin(ctx, it.conn, streamsService+"/Read", request).receive(func([]byte) bool { return next(1) })
 }
 
 func subscribeToLinks(ctx context.Context, it reader, next func(int) bool) error {
 	request := fmt.Sprintf(`options{stream{stream{name:%q} revision:%d} subscription{} resolve_links:true}`, links, it.received)
-	return send(ctx, it.conn, streamsService, "Read", next, request)
+	return begin(ctx, it.conn, streamsService+"/Read", request).receive(func([]byte) bool { return next(1) })
 }
 
-// The buffer has room for all events, so the consumer need not acknowledge any.
 func consumeGroup(ctx context.Context, it reader, next func(int) bool) error {
-	request := fmt.Sprintf(`open{stream{name:%q} group:%q buffer_size:1000}`, stream, it.name())
-	return send(ctx, it.conn, groupsService, "Read", next, request)
+	request := fmt.Sprintf(`open{stream{name:%q} group:%q buffer_size:100}`, stream, it.name())
+	group := begin(ctx, it.conn, groupsService+"/Read", request)
+	return group.receive(func(encoded []byte) bool {
+		goesOn := next(1)
+		event := dynamicpb.NewMessage(must(descriptors.FindDescriptorByName("messages.ReadEvent")).(protoreflect.MessageDescriptor))
+		must(0, proto.Unmarshal(encoded, event))
+		id := field(field(event, "event").Message(), "id").Message().Interface()
+		group.send(fmt.Sprintf(`ack{ids{%s}}`, prototext.Format(id)))
+		return goesOn
+	})
 }
 
 func createGroup(it reader) {
 	const settings = `settings{max_retry_count:10 message_timeout_ms:30000 checkpoint_after_ms:2000 live_buffer_size:500
 		history_buffer_size:500 read_batch_size:20 min_checkpoint_count:10 max_checkpoint_count:1000 strategy_number:1}`
 	request := fmt.Sprintf(`definition{group:%q stream{stream{name:%q} start{}} %s}`, it.name(), stream, settings)
-	must(0, send(context.Background(), it.conn, groupsService, "Create", nil, request))
+	begin(context.Background(), it.conn, groupsService+"/Create", request).finish()
 }
 
 func appendLinks(conn *grpc.ClientConn, count int) {
 	const properties = `properties{key:"type" value:"$>"} properties{key:"content-type" value:"application/octet-stream"}`
-	requests := []string{fmt.Sprintf(`target{stream{name:%q} any{}}`, links)}
+	upload := begin(context.Background(), conn, streamsService+"/Append", fmt.Sprintf(`target{stream{name:%q} any{}}`, links))
 	for version := range count {
-		const event = `event{id{text:%q} %s data:"%d@%s"}`
-		requests = append(requests, fmt.Sprintf(event, eventID(count+version), properties, version, stream))
+		upload.send(fmt.Sprintf(`event{id{text:%q} %s data:"%d@%s"}`, eventID(count+version), properties, version, stream))
 	}
-	must(0, send(context.Background(), conn, streamsService, "Append", nil, requests...))
+	upload.finish()
 }
 
-// send makes a call with requests in the text format. Without next, it waits for the only answer.
-func send(ctx context.Context, conn *grpc.ClientConn, service, name string, next func(int) bool, requests ...string) error {
-	method := must(descriptors.FindDescriptorByName(protoreflect.FullName(service + "." + name))).(protoreflect.MethodDescriptor)
-	kind := &grpc.StreamDesc{ClientStreams: method.IsStreamingClient(), ServerStreams: method.IsStreamingServer()}
-	answers, err := conn.NewStream(ctx, kind, "/"+service+"/"+name)
-	if err != nil {
-		return err
+// A dynamicCall takes its requests in the text format.
+type dynamicCall struct {
+	stream grpc.ClientStream
+	method protoreflect.MethodDescriptor
+	// Why the call has not begun.
+	err error
+}
+
+func begin(ctx context.Context, conn *grpc.ClientConn, path, request string) dynamicCall {
+	name := protoreflect.FullName(strings.Replace(path, "/", ".", 1))
+	call := dynamicCall{method: must(descriptors.FindDescriptorByName(name)).(protoreflect.MethodDescriptor)}
+	kind := &grpc.StreamDesc{ClientStreams: call.method.IsStreamingClient(), ServerStreams: call.method.IsStreamingServer()}
+	if call.stream, call.err = conn.NewStream(ctx, kind, "/"+path); call.err == nil {
+		call.send(request)
 	}
-	for _, text := range requests {
-		request := dynamicpb.NewMessage(method.Input())
-		must(0, prototext.Unmarshal([]byte(text), request))
-		// RecvMsg has the cause of a failure.
-		_ = answers.SendMsg(request)
-	}
-	answer := dynamicpb.NewMessage(method.Output())
-	if next == nil {
-		_ = answers.CloseSend()
-		return answers.RecvMsg(answer)
-	}
-	event := method.Output().Fields().ByName("event")
-	for {
-		if err := answers.RecvMsg(answer); err != nil {
-			return err
-		}
-		events := 0
-		if answer.Has(event) {
-			events = 1
-		}
-		if !next(events) {
+	return call
+}
+
+func (call dynamicCall) send(text string) {
+	request := dynamicpb.NewMessage(call.method.Input())
+	must(0, prototext.Unmarshal([]byte(text), request))
+	// RecvMsg has the cause of a failure.
+	_ = call.stream.SendMsg(request)
+}
+
+// finish waits for the only answer.
+func (call dynamicCall) finish() {
+	must(0, call.err)
+	must(0, call.stream.CloseSend())
+	must(0, call.stream.RecvMsg(dynamicpb.NewMessage(call.method.Output())))
+}
+
+// receive passes each encoded event to next, until that returns false.
+func (call dynamicCall) receive(next func([]byte) bool) error {
+	answer := dynamicpb.NewMessage(call.method.Output())
+	for call.err == nil {
+		call.err = call.stream.RecvMsg(answer)
+		if event := field(answer, "event").Bytes(); call.err == nil && len(event) > 0 && !next(event) {
 			return nil
 		}
 	}
+	return call.err
+}
+
+func field(message protoreflect.Message, name protoreflect.Name) protoreflect.Value {
+	return message.Get(message.Descriptor().Fields().ByName(name))
 }

@@ -32,7 +32,7 @@ var calls = map[string]call{
 		return receive(answers, err, func(it *pb.ReadResponse) bool { return next(len(it.GetEvents().GetEvents())) })
 	},
 	"search": func(ctx context.Context, it reader, next func(int) bool) error {
-		filter := &pb.Filter{Terms: []*pb.FilterTerm{{Kind: &pb.FilterTerm_Expression{Expression: "has(data.f1)"}}}}
+		filter := &pb.Filter{Terms: []*pb.FilterTerm{{Kind: &pb.FilterTerm_Expression{Expression: "has(event.data.f1)"}}}}
 		answers, err := pb.NewStreamsClient(it.conn).ReadAll(ctx, &pb.ReadAllRequest{Filter: filter, StartFrom: it.from()})
 		return receive(answers, err, func(it *pb.ReadAllResponse) bool { return next(len(it.GetEvents().GetEvents())) })
 	},
