@@ -10,6 +10,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net"
 	"os"
 	"slices"
 	"strconv"
@@ -144,6 +145,10 @@ func main() {
 	for i := range conns {
 		conns[i] = dial()
 	}
+	frozen := make([]*grpc.ClientConn, connections/10)
+	for i := range frozen {
+		frozen[i] = dialFrozen()
+	}
 	var slow sync.WaitGroup
 	slow.Go(func() { time.Sleep(timeMin) })
 	var finished atomic.Int64
@@ -159,6 +164,9 @@ func main() {
 				}
 			})
 		case 1:
+			if number%2 == 0 {
+				it.conn = frozen[number/6%len(frozen)]
+			}
 			go stall(ctx, it, read)
 		default:
 			go cancelAgainAndAgain(ctx, it, read)
@@ -178,6 +186,30 @@ func dial() *grpc.ClientConn {
 	return must(grpc.NewClient(os.Args[1], grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithStaticStreamWindowSize(windowBytes), grpc.WithStaticConnWindowSize(16<<20),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(16<<20))))
+}
+
+// dialFrozen opens the connection of a process that has large windows, and is paused after the first answers.
+func dialFrozen() *grpc.ClientConn {
+	connect := func(ctx context.Context, address string) (net.Conn, error) {
+		conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+		return &freezingConn{Conn: conn}, err
+	}
+	return must(grpc.NewClient(os.Args[1], grpc.WithTransportCredentials(insecure.NewCredentials()),
+		grpc.WithStaticStreamWindowSize(16<<20), grpc.WithStaticConnWindowSize(1<<30), grpc.WithContextDialer(connect)))
+}
+
+type freezingConn struct {
+	net.Conn
+	received int
+}
+
+func (conn *freezingConn) Read(buffer []byte) (int, error) {
+	if conn.received > windowBytes {
+		select {}
+	}
+	bytes, err := conn.Conn.Read(buffer)
+	conn.received += bytes
+	return bytes, err
 }
 
 // object returns JSON with one field of random text.

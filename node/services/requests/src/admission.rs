@@ -77,9 +77,10 @@ impl Admission {
     }
 
     /// The share of a follower stream or a consumer, without its pages.
-    pub fn enter_stream(&self) -> Result<Share, Status> {
+    pub fn enter_stream(&self, holder: &Holder) -> Result<Share, Status> {
         let what = "follower streams and consumers";
         budgeted::admit(self.budget(), Part::Streams, limits::STREAM_SHARE_BYTES, what)
+            .inspect(|share| holder.adopt(share))
     }
 
     /// Takes the shares of the pages of a call.

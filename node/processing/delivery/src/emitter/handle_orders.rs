@@ -86,6 +86,7 @@ impl Emitter {
             user: consumer.user,
             connected_ms: self.now_ms(),
             messages,
+            call: consumer.call,
             role,
             caught_up_sent: false,
         };
@@ -98,6 +99,17 @@ impl Emitter {
         let channel = self.channels.remove(&id);
         self.send_roles();
         channel
+    }
+
+    /// Call this after a timeout. The redeliveries to a consumer that does not read would pile up in its channel.
+    pub(super) fn end_stalled_consumers(&mut self) {
+        for (id, _) in self.dispatch.consumers().collect::<Vec<_>>() {
+            let Some(channel) = self.channels.get(&id) else { continue };
+            channel.call.end_if_stalled();
+            if channel.messages.is_closed() {
+                self.detach(id);
+            }
+        }
     }
 
     /// Makes the consumers of a group connect again, because their nodes convert events by its settings.

@@ -18,7 +18,7 @@ use std::sync::Arc;
 
 use idle::IdleTimeout;
 pub use order::{Attached, EmitterHandle, Ended, Interrupted, NewConsumer, Order, Running, Sent};
-use reckon_base::budget::{Budget, Part};
+use reckon_base::budget::{Budget, Holder, Part};
 use reckon_base::memory::Pressure;
 use reckon_base::metrics::{Counters, SubscriptionMetrics};
 use reckon_base::offload::{Lane, Offload};
@@ -78,6 +78,7 @@ struct ConsumerChannel {
     user: String,
     connected_ms: u64,
     messages: mpsc::UnboundedSender<Sent>,
+    call: Holder,
     role: Role,
     caught_up_sent: bool,
 }
@@ -209,6 +210,7 @@ impl Emitter {
             let timed_out = self.dispatch.counters().timed_out;
             self.dispatch.tick(self.now_ms());
             if self.dispatch.counters().timed_out != timed_out {
+                self.end_stalled_consumers();
                 self.send_roles();
             }
             let read = match self.read_more().await {

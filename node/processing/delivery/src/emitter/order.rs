@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use reckon_api::v1;
+use reckon_base::budget::Holder;
 use reckon_base::limits;
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -60,6 +61,7 @@ pub struct NewConsumer {
     pub key_window: usize,
     pub pending_max: usize,
     pub extends_timeouts: bool,
+    pub call: Holder,
 }
 
 /// A consumer that is connected.
@@ -67,7 +69,8 @@ pub struct NewConsumer {
 pub struct Attached {
     pub id: ConsumerId,
     pub standby: bool,
-    /// The messages to the consumer. Their number is bounded by the subscription's `max_in_flight`.
+    /// The messages to the consumer. Their number is bounded by the subscription's `max_in_flight`, and by the end
+    /// of a consumer that lets them time out unread.
     pub messages: mpsc::UnboundedReceiver<Sent>,
 }
 

@@ -41,6 +41,17 @@ impl Budget {
 }
 
 impl Holder {
+    pub const fn budget(&self) -> &Budget {
+        &self.budget
+    }
+
+    /// Ends the call if its client has stalled, also while the budget has room.
+    pub fn end_if_stalled(&self) {
+        if let Some(call) = self.call.as_ref().and_then(Weak::upgrade) {
+            call.end_if_stalled(limits::READ_STALL_MAX);
+        }
+    }
+
     /// The room that is free now.
     pub fn room(&self) -> Room {
         let (events_max, bytes_max) =

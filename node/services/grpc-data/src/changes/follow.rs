@@ -43,7 +43,7 @@ impl ChangesService {
     ) -> Result<Pages<v1::ChangeBatch>, Status> {
         let holder = self.admission.holder(&request);
         let (deadline, request) = (self.admission.deadline(&request), request.into_inner());
-        let slot = self.admission.count_refusal(self.admission.enter_stream())?;
+        let slot = self.admission.count_refusal(self.admission.enter_stream(&holder))?;
         let member = self.admission.open_store()?;
         let stalls = StallGuard::admit(&member, None, deadline).await?;
         catch_up(&member, deadline).await?;

@@ -61,7 +61,7 @@ impl StreamsService {
         let holder = self.admission.holder(&request);
         let request = request.into_inner();
         wire::check_features(&request.features)?;
-        let slot = self.admission.count_refusal(self.admission.enter_stream())?;
+        let slot = self.admission.count_refusal(self.admission.enter_stream(&holder))?;
         let member = self.admission.open_store()?;
         let stalls = StallGuard::admit(&member, request.consistency, deadline).await?;
         consistency::ensure(&member, request.consistency, deadline).await?;

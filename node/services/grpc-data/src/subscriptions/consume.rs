@@ -41,8 +41,8 @@ impl SubscriptionsService {
         request: Request<Streaming<v1::ConsumeRequest>>,
     ) -> Result<Pages<v1::ConsumeResponse>, Status> {
         let arrival = self.admission.arrival(&request);
-        let slot = self.admission.enter_stream()?;
         let holder = self.admission.holder(&request);
+        let slot = self.admission.enter_stream(&holder)?;
         let permit = request.extensions().get::<Permit>().cloned();
         let mut requests = request.into_inner();
         let open = receive_open(&mut requests, arrival.deadline).await?;
@@ -75,7 +75,7 @@ impl SubscriptionsService {
         arrival: Arrival,
     ) -> Result<Pages<v1::ConsumeResponse>, Status> {
         wire::check_consumer(&open)?;
-        let slot = self.admission.enter_stream()?;
+        let slot = self.admission.enter_stream(&holder)?;
         self.connect_consumer(slot, holder, open, Messages::new(requests), arrival).await
     }
 
@@ -133,7 +133,7 @@ impl SubscriptionsService {
                 let answers = hold_slot(slot, hold_slot(window, answers));
                 return Ok(stalls.guard(end_with(answers, leader_change(&member))));
             }
-            let refused = match self.attach(&member, open, arrival.deadline).await {
+            let refused = match self.attach(&member, open, &holder, arrival.deadline).await {
                 Ok((emitter, attached, opened)) => {
                     let requests = Requests { messages: requests, is_forwarded: arrival.forwarded };
                     let (fail, failed) = oneshot::channel();
@@ -153,6 +153,7 @@ impl SubscriptionsService {
         &self,
         member: &Arc<Member>,
         open: &v1::OpenConsumer,
+        holder: &Holder,
         deadline: Instant,
     ) -> Result<(EmitterHandle, Attached, v1::ConsumerOpened), Status> {
         let leading = Leading::confirm(member, deadline).await?;
@@ -166,6 +167,7 @@ impl SubscriptionsService {
                 demand: if open.pull { Demand::Events(0) } else { Demand::Unlimited },
                 key_window: open.key_window as usize,
                 extends_timeouts: open.extends_timeouts,
+                call: holder.clone(),
                 pending_max: if open.pending_max == 0 {
                     usize::MAX
                 } else {

@@ -55,7 +55,7 @@ impl SubscriptionsService {
         let resumed_since = resumed_since(request.metadata());
         let holder = self.admission.holder(&request);
         let request = request.into_inner();
-        let slot = self.admission.count_refusal(self.admission.enter_stream())?;
+        let slot = self.admission.count_refusal(self.admission.enter_stream(&holder))?;
         let from = wire::start(request.from, Direction::Forward)?;
         let v1::FollowRequest { selector, filter, include_system, .. } = request;
         let offload = &self.admission.node().environment().offload;

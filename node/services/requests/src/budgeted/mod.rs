@@ -9,6 +9,7 @@ mod outlet;
 mod relayed;
 mod requests;
 mod streamed;
+mod transit;
 
 use std::convert::Infallible;
 use std::sync::{Arc, Weak};

@@ -17,6 +17,7 @@ use tonic::Status;
 use tonic::body::Body;
 
 use super::method::Method;
+use super::transit::Transit;
 
 #[derive(Debug)]
 pub(super) struct Outlet {
@@ -31,7 +32,8 @@ struct Sending {
     source: Body,
     holder: Holder,
     unsent: Option<(Bytes, Share)>,
-    /// When HTTP/2 got the last frame, if it has not asked for another one since.
+    transit: Transit,
+    /// When HTTP/2 got the last frame, if it has had no room for another one since.
     passed_at: Option<Instant>,
 }
 
@@ -48,7 +50,9 @@ impl Outlet {
         if source.is_end_stream() {
             return source;
         }
-        *self.sending.lock() = Some(Sending { source, holder, unsent: None, passed_at: None });
+        let transit = Transit::new(holder.budget().clone());
+        *self.sending.lock() =
+            Some(Sending { source, holder, unsent: None, transit, passed_at: None });
         Body::new(OutletBody(self))
     }
 
@@ -87,7 +91,7 @@ impl Call for Outlet {
         // After a reset, a library of gRPC may repeat a call that has had no answer.
         let may_end = || self.method.has_many_answers() || self.method.only_reads();
         if sending.take_if(|it| is_stalled(it) && may_end()).is_some() {
-            tracing::info!("a call is ended, because its client does not read and memory is short");
+            tracing::info!("a call is ended, because its client does not read");
         }
     }
 }
@@ -99,9 +103,10 @@ impl HttpBody for OutletBody {
     fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Polled {
         let mut sending = self.0.sending.lock();
         let sending = sending.as_mut().ok_or_else(reset)?;
+        ready!(sending.transit.poll_room(context));
         let polled = self.0.poll_piece(sending, context);
         sending.passed_at = polled.is_ready().then(Instant::now);
-        polled
+        polled.map_ok(|frame| frame.map_data(|data| sending.transit.count(data)))
     }
 }
 
@@ -114,6 +119,7 @@ fn reset() -> Status {
 mod tests {
     use std::sync::Weak;
 
+    use futures::{FutureExt as _, StreamExt as _};
     use http_body_util::{BodyExt as _, Full};
     use reckon_base::budget::Budget;
     use tonic::Code;
@@ -128,14 +134,19 @@ mod tests {
         outlet.open(Body::new(Full::new(Bytes::from(vec![7; MESSAGE_BYTES]))), holder)
     }
 
+    /// Returns the number of bytes. Drops each piece, as HTTP/2 does when it has written it.
+    async fn receive(body: Body) -> usize {
+        let lengths = body.into_data_stream().map(|piece| piece.unwrap().len());
+        lengths.collect::<Vec<_>>().await.into_iter().sum()
+    }
+
     #[tokio::test(start_paused = true)]
     async fn stalled_answer_ends_only_for_a_waiter() {
         let budget = Budget::new(1);
         let mut slow = answer(&budget, "Streams/GetEvent");
         slow.frame().await.unwrap().unwrap();
         tokio::time::advance(Duration::from_hours(1)).await;
-        let rest = slow.collect().await.unwrap().to_bytes();
-        assert_eq!(rest.len(), MESSAGE_BYTES - limits::ANSWER_PIECE_BYTES);
+        assert_eq!(receive(slow).await, MESSAGE_BYTES - limits::ANSWER_PIECE_BYTES);
 
         let mut stalled = answer(&budget, "Streams/GetEvent");
         stalled.frame().await.unwrap().unwrap();
@@ -151,9 +162,27 @@ mod tests {
         let mut stalled = answer(&budget, "Streams/Append");
         stalled.frame().await.unwrap().unwrap();
         answer(&budget, "Streams/GetEvent").frame().await.unwrap().unwrap_err();
-        answer(&budget, "Streams/Append").collect().await.unwrap();
+        assert_eq!(receive(answer(&budget, "Streams/Append")).await, MESSAGE_BYTES);
         tokio::time::advance(Duration::from_hours(1)).await;
         budget.end_stalled_calls();
-        stalled.collect().await.unwrap();
+        receive(stalled).await;
+    }
+
+    #[tokio::test]
+    async fn unwritten_pieces_count_or_stop_the_answer() {
+        let pieces_at_once = |body: &mut Body| -> Vec<_> {
+            std::iter::from_fn(|| body.frame().now_or_never().flatten()).collect()
+        };
+        let ample = Budget::new(u64::MAX);
+        let unwritten = pieces_at_once(&mut answer(&ample, "Streams/GetEvent"));
+        assert_eq!(ample.used_bytes(), MESSAGE_BYTES - limits::ANSWER_PIECE_BYTES);
+        drop(unwritten);
+        assert_eq!(ample.used_bytes(), 0);
+
+        let mut blocked = answer(&Budget::new(1), "Streams/GetEvent");
+        let unwritten = pieces_at_once(&mut blocked);
+        assert_eq!(unwritten.len(), 1);
+        let (rest, ()) = tokio::join!(biased; receive(blocked), async { drop(unwritten) });
+        assert_eq!(rest, MESSAGE_BYTES - limits::ANSWER_PIECE_BYTES);
     }
 }
