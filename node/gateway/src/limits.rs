@@ -36,9 +36,15 @@ pub const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 pub const HEADERS_BYTES_MAX: u32 = 48 * 1024;
 /// The bytes of one call that may wait in the proxy, in each direction.
 pub const CALL_WINDOW_BYTES: u32 = 1024 * 1024;
+/// The open calls to one store whose answers have that window. They can be fast also from a distant node.
+pub const WIDE_CALLS_MAX: usize = 16;
+/// The window of further answers. With it, 1,000 calls that their clients do not read fit into the 128 MiB of a sidecar.
+pub const NARROW_WINDOW_BYTES: u32 = 32 * 1024;
+/// The bytes of one answer that wait for a blocked connection to its client, besides its window.
+pub const SEND_BUFFER_BYTES: usize = 32 * 1024;
 /// The requests of one connection that may wait in the proxy, in bytes.
 pub const REQUESTS_WINDOW_BYTES: u32 = 4 * CALL_WINDOW_BYTES;
-/// The same for answers. Up to 2,047 calls that the client does not read delay no other call.
+/// The same for answers. So calls that the client does not read delay no other call.
 pub const ANSWERS_WINDOW_BYTES: u32 = reckon_api::connect::limits::WINDOW_BYTES_MAX;
 /// How long open calls may continue after a signal to stop.
 pub const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);

@@ -1,9 +1,10 @@
-//! The connection on which the calls of one client reach one store. It moves to the leader.
+//! The connections on which the calls of one client reach one store. Each moves to the leader.
 
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use http::{HeaderValue, Request, Response};
+use http_body_util::BodyExt as _;
 use parking_lot::Mutex;
 use reckon_api::proxy::{AUTHORITY_HEADER, GOSSIP_PATH, PROXY_HEADER};
 use tokio::time::Instant;
@@ -15,10 +16,18 @@ use crate::answer::{self, TokenOwner};
 use crate::limits;
 use crate::target::{Fitness, Node, Target, unreachable};
 
-/// The way to a store. It connects for the first call.
+/// The way to a store. All calls of a connection have the same window, so there is one connection for each size.
 #[derive(Debug)]
 pub struct Link {
+    wide: Arc<Route>,
+    narrow: Arc<Route>,
+}
+
+/// It connects for the first call.
+#[derive(Debug)]
+struct Route {
     target: Arc<Target>,
+    window_bytes: u32,
     current: Mutex<Option<Current>>,
     /// Locked while a call connects. It has the last failure with its time, which the waiting calls share.
     connecting: tokio::sync::Mutex<Option<(Instant, Status)>>,
@@ -34,27 +43,42 @@ struct Current {
 
 impl Link {
     pub fn new(target: Arc<Target>) -> Arc<Self> {
-        Arc::new(Self {
-            target,
-            current: Mutex::default(),
-            connecting: tokio::sync::Mutex::default(),
-        })
+        let wide = Route::new(Arc::clone(&target), limits::CALL_WINDOW_BYTES);
+        Arc::new(Self { wide, narrow: Route::new(target, limits::NARROW_WINDOW_BYTES) })
     }
 
     pub fn target(&self) -> &Arc<Target> {
-        &self.target
+        &self.wide.target
     }
 
     /// Passes a call to the store, and returns its answer or the refusal of the proxy.
-    pub async fn pass(
-        self: &Arc<Self>,
-        request: Request<Body>,
-        owner: TokenOwner,
-    ) -> Response<Body> {
+    pub async fn pass(&self, request: Request<Body>, owner: TokenOwner) -> Response<Body> {
         let path = request.uri().path();
         let is_kurrentdb = path.starts_with("/event_store.") || path.starts_with("/kurrentdb.");
-        let response = self.send(request, owner).await;
+        // Appends have small answers, and are cheaper together on one connection.
+        let response = if path.ends_with("/Append") {
+            self.wide.send(request, owner).await
+        } else if let Ok(slot) = Arc::clone(&self.target().wide_calls).try_acquire_owned() {
+            let hold_slot = move |frame| {
+                let _held = &slot;
+                frame
+            };
+            self.wide.send(request, owner).await.map(|body| Body::new(body.map_frame(hold_slot)))
+        } else {
+            self.narrow.send(request, owner).await
+        };
         if is_kurrentdb { answer::without_reasons(response) } else { response }
+    }
+}
+
+impl Route {
+    fn new(target: Arc<Target>, window_bytes: u32) -> Arc<Self> {
+        Arc::new(Self {
+            target,
+            window_bytes,
+            current: Mutex::default(),
+            connecting: tokio::sync::Mutex::default(),
+        })
     }
 
     async fn send(
@@ -114,7 +138,7 @@ impl Link {
         if let Some((_, failure)) = last_failure.as_ref().filter(|(at, _)| *at >= began) {
             return Err(failure.clone());
         }
-        let connected = self.target.connect(None).await;
+        let connected = self.target.connect(None, self.window_bytes).await;
         let (node, _) =
             connected.inspect_err(|it| *last_failure = Some((Instant::now(), it.clone())))?;
         self.switch_to(node.clone());
@@ -123,7 +147,8 @@ impl Link {
 
     /// Sends later calls to this node. Open calls stay on their connection.
     fn switch_to(self: &Arc<Self>, node: Node) {
-        let reviews = review(Arc::downgrade(self), Arc::clone(&self.target), node.clone());
+        let reviews =
+            review(Arc::downgrade(self), Arc::clone(&self.target), node.clone(), self.window_bytes);
         let reviews = AbortOnDropHandle::new(tokio::spawn(reviews));
         *self.current.lock() = Some(Current { node, is_used: true, _reviews: reviews });
     }
@@ -133,13 +158,13 @@ impl Link {
     }
 }
 
-/// Checks the node of a link, until the link has moved to a better one or the connection is closed.
-async fn review(link: Weak<Link>, target: Arc<Target>, node: Node) {
+/// Checks the node of a route, until the route has moved to a better one or the connection is closed.
+async fn review(route: Weak<Route>, target: Arc<Target>, node: Node, window_bytes: u32) {
     let (mut reviewed_at, mut searched_at) = (Instant::now(), Instant::now());
     let (mut previous, mut search_interval) = (None, Duration::ZERO);
     while !node.is_closed() {
         tokio::time::sleep(limits::REVIEW_INTERVAL).await;
-        let is_used = link.upgrade().is_some_and(|link| link.take_is_used());
+        let is_used = route.upgrade().is_some_and(|route| route.take_is_used());
         if !is_used && reviewed_at.elapsed() < limits::REVIEW_INTERVAL_IDLE {
             continue;
         }
@@ -153,11 +178,11 @@ async fn review(link: Weak<Link>, target: Arc<Target>, node: Node) {
             continue;
         }
         let avoided = (fitness == Some(Fitness::Unready)).then_some(&node);
-        if let Ok((other, found)) = target.connect(avoided).await
+        if let Ok((other, found)) = target.connect(avoided, window_bytes).await
             && Some(found) > fitness
-            && let Some(link) = link.upgrade()
+            && let Some(route) = route.upgrade()
         {
-            return link.switch_to(other);
+            return route.switch_to(other);
         }
         searched_at = Instant::now();
         search_interval =

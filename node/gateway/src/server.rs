@@ -111,6 +111,7 @@ async fn serve_connection<P: Proxy>(
         .max_header_list_size(limits::HEADERS_BYTES_MAX)
         .initial_stream_window_size(limits::CALL_WINDOW_BYTES)
         .initial_connection_window_size(limits::REQUESTS_WINDOW_BYTES)
+        .max_send_buf_size(limits::SEND_BUFFER_BYTES)
         .serve_connection(TokioIo::new(stream), service);
     tokio::pin!(connection);
     let ended = tokio::select! {

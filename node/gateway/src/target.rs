@@ -18,6 +18,7 @@ use reckon_api::client::{OptionsError, endpoint_uri};
 use reckon_api::connect::tls::Tls;
 use reckon_api::connect::{Coalesced, Connector, Resolver, Stream};
 use reckon_api::proxy::LEADER_SERVICE;
+use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 use tonic::body::Body;
@@ -43,6 +44,8 @@ pub struct Target {
     /// The index of the address that has last led to the leader.
     preferred: AtomicUsize,
     connections: Connections,
+    /// See [`limits::WIDE_CALLS_MAX`].
+    pub(crate) wide_calls: Arc<Semaphore>,
 }
 
 /// Runs the tasks of the connections to a store, until they are closed. Clones share them.
@@ -96,6 +99,7 @@ impl Target {
             connector: Connector::new(Resolver::system(), limits::STEP_TIMEOUT),
             preferred: AtomicUsize::new(0),
             connections: Connections::default(),
+            wide_calls: Arc::new(Semaphore::new(limits::WIDE_CALLS_MAX)),
         })
     }
 
@@ -112,20 +116,25 @@ impl Target {
     pub(crate) async fn connect(
         self: &Arc<Self>,
         avoided: Option<&Node>,
+        window_bytes: u32,
     ) -> Result<(Node, Fitness), Status> {
         let avoided = avoided.filter(|_| self.addresses.len() > 1).map(|node| node.index);
-        let searching = tokio::spawn(Arc::clone(self).search(avoided));
+        let searching = tokio::spawn(Arc::clone(self).search(avoided, window_bytes));
         searching.await.map_err(|error| unreachable(&self.name, &error.to_string()))?
     }
 
-    async fn search(self: Arc<Self>, avoided: Option<usize>) -> Result<(Node, Fitness), Status> {
+    async fn search(
+        self: Arc<Self>,
+        avoided: Option<usize>,
+        window_bytes: u32,
+    ) -> Result<(Node, Fitness), Status> {
         let (first, count) = (self.preferred.load(Ordering::Relaxed), self.addresses.len());
         let (mut best, mut problems) = (None::<(Node, Fitness)>, Vec::new());
         let turns = (first..first + count).map(|turn| turn % count);
         let mut untried: Vec<_> = turns.filter(|index| Some(*index) != avoided).rev().collect();
         let mut attempts = FuturesUnordered::new();
         loop {
-            attempts.extend(untried.pop().map(|index| self.connect_to(index)));
+            attempts.extend(untried.pop().map(|index| self.connect_to(index, window_bytes)));
             let suffices = best
                 .as_ref()
                 .is_some_and(|(node, fitness)| *fitness == Fitness::Follower || node.is_closed());
@@ -144,14 +153,18 @@ impl Target {
         }
         // A stalled node closes its connections each second, but still serves stale reads.
         if let Some((closed, _)) = best.take_if(|(node, _)| node.is_closed()) {
-            let again = self.connect_to(closed.index).await;
+            let again = self.connect_to(closed.index, window_bytes).await;
             best = again.map_err(|problem| problems.push(problem.to_string())).ok();
         }
         problems.dedup();
         best.ok_or_else(|| unreachable(&self.name, &problems.join("; ")))
     }
 
-    async fn connect_to(&self, index: usize) -> Result<(Node, Fitness), Problem> {
+    async fn connect_to(
+        &self,
+        index: usize,
+        window_bytes: u32,
+    ) -> Result<(Node, Fitness), Problem> {
         let address = &self.addresses[index];
         let stream = self.connector.clone().call(address.clone()).await?.into_inner();
         let mut origin = address.clone().into_parts();
@@ -168,7 +181,7 @@ impl Target {
             // h2 counts late data of cancelled calls as errors, and would end the connection after 1,024.
             .max_local_error_reset_streams(None)
             .max_header_list_size(limits::HEADERS_BYTES_MAX)
-            .initial_stream_window_size(limits::CALL_WINDOW_BYTES)
+            .initial_stream_window_size(window_bytes)
             .initial_connection_window_size(limits::ANSWERS_WINDOW_BYTES)
             .handshake(TokioIo::new(limits::NODE_KEEP_ALIVE.client(Coalesced::new(stream))));
         let (sender, connection) = handshake.await?;

@@ -95,3 +95,18 @@ async fn healthy_looking_node_without_quorum_is_left() {
     let (other, ..) = start(ServingStatus::NotServing, Reason::Revoked).await;
     call_until(&link(&[cut_off, other]), Reason::Revoked).await;
 }
+
+#[tokio::test]
+async fn only_first_open_answers_have_wide_windows() {
+    let (leader, ..) = start(ServingStatus::Serving, Reason::Revoked).await;
+    let link = link(&[leader]);
+    let open = || link.pass(Request::new(Body::empty()), TokenOwner::Caller);
+    let mut unread = Vec::new();
+    for _ in 0..limits::WIDE_CALLS_MAX {
+        drop(open().await);
+        unread.push(open().await);
+    }
+    assert!(link.narrow.open_node().is_none());
+    unread.push(open().await);
+    assert!(link.narrow.open_node().is_some());
+}
