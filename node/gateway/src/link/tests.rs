@@ -1,7 +1,10 @@
 use std::convert::Infallible;
 use std::net::Ipv4Addr;
 
-use futures::FutureExt as _;
+use bytes::Bytes;
+use futures::{FutureExt as _, stream};
+use http_body_util::StreamBody;
+use hyper::body::Frame;
 use reckon_api::Reason;
 use reckon_api::proxy::LEADER_SERVICE;
 use tokio::net::TcpListener;
@@ -29,6 +32,10 @@ impl Proxy for Mock {
     async fn answer(&self, (): &(), request: Request<Body>) -> Response<Body> {
         if request.uri().path() == "/" {
             return self.reason.plain("").into_http();
+        }
+        if request.uri().path() == "/endless" {
+            let frames = stream::pending::<Result<Frame<Bytes>, Status>>();
+            return Response::new(Body::new(StreamBody::new(frames)));
         }
         self.checked.notify_one();
         self.health.clone().oneshot(request).await.unwrap()
@@ -100,7 +107,8 @@ async fn healthy_looking_node_without_quorum_is_left() {
 async fn only_first_open_answers_have_wide_windows() {
     let (leader, ..) = start(ServingStatus::Serving, Reason::Revoked).await;
     let link = link(&[leader]);
-    let open = || link.pass(Request::new(Body::empty()), TokenOwner::Caller);
+    let request = || Request::post("/endless").body(Body::empty()).unwrap();
+    let open = || link.pass(request(), TokenOwner::Caller);
     let mut unread = Vec::new();
     for _ in 0..limits::WIDE_CALLS_MAX {
         drop(open().await);
