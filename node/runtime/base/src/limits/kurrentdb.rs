@@ -24,8 +24,8 @@ pub const KURRENTDB_FILTERED_EVENTS_MIN: u64 = 32;
 pub const KURRENTDB_PENDING_MAX: u32 = 10_000;
 /// Shortest timeout of a delivery. KurrentDB checks them once a second, and clients delay their acks accordingly.
 pub const KURRENTDB_ACK_TIMEOUT_MS_MIN: u32 = 1_000;
-/// How long the large target of a link waits for its turn in the budget. Subscriptions have no deadline.
-pub const KURRENTDB_TURN_WAIT_MAX: Duration = Duration::from_mins(10);
+/// Links that are resolved together. Each needs a search, and may decode a block.
+pub const KURRENTDB_TARGETS_MAX: usize = 64;
 /// How long a consumer waits for a new leader before its call ends.
 pub const KURRENTDB_REATTACH_TIMEOUT: Duration = Duration::from_secs(15);
 /// The pause between two attempts to append, or to attach a consumer.

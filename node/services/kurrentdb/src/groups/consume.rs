@@ -29,7 +29,7 @@ use super::group::Group;
 use super::name::GroupName;
 use crate::Store;
 use crate::needs::Needs;
-use crate::read::{Event, PageBuilder, Presenter, message};
+use crate::read::{Event, Link, PageBuilder, Presenter, message};
 use crate::refusal::{invalid, missing, shortened, translate_end};
 
 /// The client can receive another page. Until then the consumer takes no deliveries, which would have no share.
@@ -334,13 +334,25 @@ impl Unsent {
         {
             if let Some(event) = delivery.event.clone().map(Event::of_group) {
                 let retries = Some(delivery.attempt.saturating_sub(1));
-                let settled_by =
-                    presenter.present(&event.fields(), retries, &mut self.page).await?;
+                let event = event.fields();
+                if presenter.lacks_target(&event) {
+                    Box::pin(presenter.targets.resolve(self.links())).await?;
+                }
+                let settled_by = presenter.present(&event, retries, &mut self.page);
                 sent.insert(settled_by, delivery.id);
             }
             self.deliveries.pop_front();
         }
+        if self.deliveries.is_empty() {
+            self.deliveries.shrink_to_fit();
+        }
         Ok(std::mem::take(&mut self.page).finish())
+    }
+
+    fn links(&self) -> Vec<Link> {
+        let events = self.deliveries.iter().filter_map(|delivery| delivery.event.as_ref());
+        let links = events.filter_map(|it| Link::of(it.position, &it.event_type, &it.data));
+        links.take(limits::KURRENTDB_TARGETS_MAX).collect()
     }
 }
 

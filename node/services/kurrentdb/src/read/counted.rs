@@ -110,12 +110,16 @@ impl Reading {
         }
         while self.left > 0 && !page.is_full() {
             if self.origin.take_if(|edge| *edge == Edge::First).is_some() {
-                self.presenter.present(&ORIGIN, None, &mut page).await?;
+                self.presenter.present(&ORIGIN, None, &mut page);
                 self.left -= 1;
             } else if let Some(event) = self.unsent.next().map(Event::with_tombstone) {
                 let event = event.fields();
                 if self.cursor.selection.shows(&event) {
-                    self.presenter.present(&event, None, &mut page).await?;
+                    if self.presenter.lacks_target(&event) {
+                        let links = self.cursor.selection.links(event, self.unsent.as_slice());
+                        Box::pin(self.presenter.targets.resolve(links)).await?;
+                    }
+                    self.presenter.present(&event, None, &mut page);
                     (self.left, self.has_sent) = (self.left - 1, true);
                 }
             } else if !page.is_empty() && !self.cursor.is_complete() {
@@ -125,7 +129,7 @@ impl Reading {
                 self.unsent = batch.events.into_iter();
             } else {
                 if self.origin.take().is_some() {
-                    self.presenter.present(&ORIGIN, None, &mut page).await?;
+                    self.presenter.present(&ORIGIN, None, &mut page);
                 }
                 self.left = 0;
             }

@@ -8,11 +8,12 @@ mod page;
 mod presenter;
 mod skips;
 mod subscription;
+mod targets;
 
 pub use event::{Event, Fields};
 pub use page::PageBuilder;
 pub use presenter::Presenter;
-use reckon_base::limits::KURRENTDB_LAST_EVENT_TIMEOUT;
+use reckon_base::limits::{KURRENTDB_LAST_EVENT_TIMEOUT, KURRENTDB_TARGETS_MAX};
 use reckon_engine::engine::StateReader;
 use reckon_kurrentdb_api::read_options::{Extent, Source as Given};
 use reckon_kurrentdb_api::read_response::Content;
@@ -20,6 +21,7 @@ use reckon_kurrentdb_api::{self as api, in_all, in_stream};
 use reckon_requests::answer::Pages;
 use reckon_requests::budgeted::hand_over_pages;
 use reckon_security::right::Action;
+pub use targets::Link;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 
@@ -85,6 +87,14 @@ impl Selection {
                 .matcher
                 .as_ref()
                 .is_none_or(|it| it.matches(ORIGIN.stream_id, ORIGIN.event_type))
+    }
+
+    /// A link, and the next ones that clients see.
+    fn links<'a>(&self, first: Fields<'a>, later: &'a [Event]) -> Vec<Link> {
+        let later = later.iter().map(Event::fields).filter(|event| self.shows(event));
+        let events = [first].into_iter().chain(later);
+        let links = events.filter_map(|it| Link::of(it.position, it.event_type, it.data));
+        links.take(KURRENTDB_TARGETS_MAX).collect()
     }
 
     /// Whether clients see an event that the store has returned for the source.

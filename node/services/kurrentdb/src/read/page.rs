@@ -4,7 +4,6 @@
 //! the page encodes [`api::ReadEvent`] from borrowed fields. A test compares the result with the generated code.
 
 use bytes::Bytes;
-use reckon_base::budget::{Fitted, Holder, Part, Share};
 use reckon_base::limits;
 use reckon_kurrentdb_api::{self as api, read_response::Content};
 use uuid::Uuid;
@@ -33,10 +32,7 @@ pub struct PageBuilder {
     events: Writer,
     /// The index of each event's message, and its length in `events`.
     lengths: Vec<(usize, usize)>,
-    /// Resolved links can be much larger than the page of the store that had them. This share covers a page of them.
-    targets: Option<Share>,
-    /// Without that share, the page ends with its first target.
-    only_target: Option<Fitted>,
+    has_ended: bool,
 }
 
 /// Writes the fields of protobuf messages. Their numbers must be below 16.
@@ -74,18 +70,12 @@ impl PageBuilder {
     }
 
     pub const fn is_full(&self) -> bool {
-        self.events.0.len() >= limits::READ_PAGE_BYTES_MAX || self.only_target.is_some()
+        self.events.0.len() >= limits::READ_PAGE_BYTES_MAX || self.has_ended
     }
 
-    /// Returns whether the budget covers the targets of all further links on this page.
-    pub fn cover_targets(&mut self, holder: &Holder) -> bool {
-        let bytes = limits::READ_PAGE_BYTES_MAX;
-        self.targets = self.targets.take().or_else(|| holder.try_take(Part::Ahead, bytes));
-        self.targets.is_some()
-    }
-
-    pub fn end_with_target(&mut self, fitted: Fitted) {
-        self.only_target = Some(fitted);
+    /// Makes the page full.
+    pub const fn end(&mut self) {
+        self.has_ended = true;
     }
 
     pub fn finish(mut self) -> Page {

@@ -1,28 +1,18 @@
-//! Converts events to the form of the protocol, and resolves links.
+//! Converts events to the form of the protocol.
 
-use std::sync::Arc;
-
-use reckon_base::limits;
-use reckon_engine::engine::{ReadError, RecordedEvent, StateReader, StreamRead};
 use reckon_kurrentdb_api as api;
-use reckon_requests::callers::Caller;
-use reckon_requests::{admission, wire};
-use reckon_retention::stream_metadata::{self, StreamLimits};
-use reckon_security::right::{Action, Resource};
-use tokio::time::Instant;
-use tonic::{Request, Status};
+use tonic::Request;
 use uuid::Uuid;
 
 use super::event::{Event, Fields};
 use super::page::{PageBuilder, Presented};
+use super::targets::Targets;
 use crate::Store;
-use crate::source::{Index, Source, own_stream};
+use crate::source::{Index, Source};
 
 /// Converts the events of one call.
 pub struct Presenter {
-    store: Store,
-    /// `None`: the node checks no rights.
-    caller: Option<Arc<Caller>>,
+    pub targets: Targets,
     /// Whether the target of a presented link was encrypted.
     pub has_encrypted_targets: bool,
     resolves_links: bool,
@@ -57,8 +47,7 @@ impl Presenter {
             None
         };
         Self {
-            store: store.clone(),
-            caller: request.extensions().get::<Arc<Caller>>().cloned(),
+            targets: Targets::new(store.clone(), request.extensions().get().cloned()),
             has_encrypted_targets: false,
             resolves_links: resolves_links && !has_names,
             has_text_ids: id_form.is_some_and(|form| form.text.is_some()),
@@ -66,16 +55,24 @@ impl Presenter {
         }
     }
 
+    /// Whether the event is a link that [`Self::targets`] must resolve before it is presented.
+    pub fn lacks_target(&self, stored: &Fields<'_>) -> bool {
+        self.resolves(stored) && !self.targets.has(stored.position)
+    }
+
     /// Adds an event to a page. Returns the id by which a consumer settles it.
-    pub async fn present(
+    pub fn present(
         &mut self,
         stored: &Fields<'_>,
         retries: Option<u32>,
         page: &mut PageBuilder,
-    ) -> Result<Uuid, Status> {
-        let is_resolved = self.resolves_links && stored.event_type == api::LINK_TYPE;
-        let target =
-            if is_resolved { Box::pin(self.resolve(stored.data, page)).await? } else { None };
+    ) -> Uuid {
+        let is_resolved = self.resolves(stored);
+        let target = if is_resolved { self.targets.take().map(Event::Stored) } else { None };
+        if is_resolved && self.targets.is_empty() {
+            // The share of these targets covers no further ones.
+            page.end();
+        }
         self.has_encrypted_targets |=
             matches!(&target, Some(Event::Stored(event)) if event.key_id().is_some());
         let of_view = self.view.as_mut().map(|view| view.link_to(stored));
@@ -86,38 +83,11 @@ impl Presenter {
         };
         let (position, has_text_ids) = (stored.position, self.has_text_ids);
         page.add_event(&Presented { event, link, position, retries, has_text_ids });
-        Ok(of_view.map_or(stored.id, |link| link.id))
+        of_view.map_or(stored.id, |link| link.id)
     }
 
-    /// The target of a link. `None`: it is not readable, or the caller may not read it.
-    async fn resolve(&self, data: &[u8], page: &mut PageBuilder) -> Result<Option<Event>, Status> {
-        let parts = str::from_utf8(data).ok().and_then(|text| text.split_once('@'));
-        let Some((Ok(version), stream_id)) = parts.map(|(version, name)| (version.parse(), name))
-        else {
-            return Ok(None);
-        };
-        let Some(own) = own_stream(stream_id) else { return Ok(None) };
-        if let Some(caller) = &self.caller
-            && !self.store.guard.allows(caller, Action::StreamRead, Resource::Stream(own)).await
-        {
-            return Ok(None);
-        }
-        let (stream_id, now_us) = (stream_id.to_owned(), self.store.now_us());
-        let find = move |reader: &StateReader| shown_event(reader, &stream_id, version, now_us);
-        if page.cover_targets(&self.store.holder) {
-            return Ok(self.store.look_up(find).await?.map(Event::Stored));
-        }
-        let find_with_size = move |reader: &StateReader| {
-            let found = find(reader).map_err(wire::read_failed)?;
-            let bytes = found.as_ref().map_or(0, RecordedEvent::bytes);
-            Ok((found, bytes))
-        };
-        let member = self.store.admission.open_store()?;
-        let deadline = Instant::now() + limits::KURRENTDB_TURN_WAIT_MAX;
-        let (found, fitted) =
-            admission::read_in_turn(&member, &self.store.holder, deadline, find_with_size).await?;
-        page.end_with_target(fitted);
-        Ok(found.map(Event::Stored))
+    fn resolves(&self, stored: &Fields<'_>) -> bool {
+        self.resolves_links && stored.event_type == api::LINK_TYPE
     }
 }
 
@@ -140,25 +110,4 @@ impl View {
             data: self.data.as_bytes(),
         }
     }
-}
-
-/// The event with a version, unless the metadata of its stream hides it.
-fn shown_event(
-    reader: &StateReader,
-    stream_id: &str,
-    version: u64,
-    now_us: u64,
-) -> Result<Option<RecordedEvent>, ReadError> {
-    let read =
-        StreamRead { from: version, last: version, events_max: 1, ..StreamRead::of(stream_id) };
-    let Some(event) = reader.read_stream(&read)?.events.pop() else { return Ok(None) };
-    let Some(metadata) = stream_metadata::current(reader, stream_id)? else {
-        return Ok(Some(event));
-    };
-    let limits = StreamLimits::stored_in(&metadata);
-    let last =
-        reader.stream(stream_id)?.summary().and_then(|it| it.last_version).unwrap_or(version);
-    let is_shown = version >= limits.first_shown(last + 1)
-        && Some(event.epoch_us) >= limits.shown_since_us(now_us);
-    Ok(is_shown.then_some(event))
 }

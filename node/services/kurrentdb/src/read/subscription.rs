@@ -125,7 +125,7 @@ pub(super) async fn open(
     let mut first = PageBuilder::default();
     first.add(Content::Confirmation(api::Text { text }));
     if place == Place::Start && subscription.cursor.selection.shows_origin() {
-        subscription.presenter.present(&ORIGIN, None, &mut first).await?;
+        subscription.presenter.present(&ORIGIN, None, &mut first);
     }
     let pages = stream::try_unfold(subscription, |mut subscription| async {
         Ok(Some((subscription.next_page().await?, subscription)))
@@ -168,7 +168,11 @@ impl Subscription {
         self.next = at + 1;
         if self.cursor.selection.shows(&event) {
             self.last_revision = Some(at);
-            self.presenter.present(&event, None, page).await?;
+            if self.presenter.lacks_target(&event) {
+                let links = self.cursor.selection.links(event, self.unsent.as_slice());
+                Box::pin(self.presenter.targets.resolve(links)).await?;
+            }
+            self.presenter.present(&event, None, page);
         }
         self.since_checkpoint += 1;
         if self.checkpoint_events.is_some_and(|events| self.since_checkpoint >= events) {
