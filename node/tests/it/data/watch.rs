@@ -73,3 +73,15 @@ async fn open_watch_reports_a_new_schema() {
     let schema = notice.schema.unwrap();
     assert_eq!((schema.event_type.as_str(), schema.version), ("Paid", 7));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn watch_in_small_pages_reports_each_stream_once() {
+    let (_store, client) = one_node(&["limits.budget_bytes=2400000"]).await;
+    let names: Vec<_> = (0..100).map(|number| format!("{number:0>400}")).collect();
+    for name in &names {
+        super::append(&client, name, vec![crate::client_calls::event("T", "1")]).await;
+    }
+    let notices = past_notices(&client, &[v1::Feature::Streams]).await;
+    assert_eq!(notices.len(), names.len());
+    assert!(notices.is_sorted_by(|one, next| one.position < next.position));
+}

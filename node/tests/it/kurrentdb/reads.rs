@@ -191,3 +191,20 @@ async fn group_refuses_and_drops_consumers_by_name() {
     caller.groups().delete(groups::DeleteRequest { options: Some(options) }).await.unwrap();
     assert_eq!(next(&mut answers, 1).await, "persistent-subscription-dropped");
 }
+
+#[tokio::test]
+async fn links_get_their_targets_with_any_budget() {
+    const LINKS: usize = 150;
+    for budget in ["limits.budget_bytes=2400000", "limits.budget_bytes=100000000"] {
+        let (_store, caller) = one_node(&[budget]).await;
+        let large = format!("\"{}\"", "x".repeat(300_000));
+        caller.append("order-1", ANY, vec![event("T", &large), event("T", "1")]).await;
+        let target = |number: usize| format!("{}@order-1", usize::from(!number.is_multiple_of(40)));
+        let links = (0..LINKS).map(|number| event(api::LINK_TYPE, &target(number)));
+        caller.append("picks", ANY, links.collect()).await;
+        let expected = (0..LINKS).map(|number| format!("{number}@picks>{}", target(number)));
+        let extent = Some(api::read_options::Extent::Count(LINKS as u64));
+        let read = caller.read(api::ReadOptions { extent, ..resolved(from("picks", 0)) }).await;
+        assert_eq!(read, expected.collect::<Vec<_>>().join(" "), "{budget}");
+    }
+}
