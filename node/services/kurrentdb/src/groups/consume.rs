@@ -29,7 +29,7 @@ use super::group::Group;
 use super::name::GroupName;
 use crate::Store;
 use crate::needs::Needs;
-use crate::read::{Event, Link, PageBuilder, Presenter, message};
+use crate::read::{Event, PageBuilder, Presenter, Upcoming, message};
 use crate::refusal::{invalid, missing, shortened, translate_end};
 
 /// The client can receive another page. Until then the consumer takes no deliveries, which would have no share.
@@ -60,11 +60,7 @@ struct Attachment {
 }
 
 #[derive(Default)]
-struct Unsent {
-    /// The deliveries before the following ones.
-    page: PageBuilder,
-    deliveries: VecDeque<v1::Delivery>,
-}
+struct Unsent(VecDeque<v1::Delivery>);
 
 /// The latest delivery for each id by which the client settles events.
 #[derive(Default)]
@@ -163,7 +159,7 @@ impl Consumer {
     ) -> Result<(), Status> {
         let is_asked = self.demand.is_some();
         let Attachment { answers, unsent, sent, .. } = &mut self.attachment;
-        let has_unsent = !unsent.deliveries.is_empty();
+        let has_unsent = !unsent.0.is_empty();
         tokio::select! {
             biased;
             demand = self.demands.recv() => {
@@ -195,7 +191,7 @@ impl Consumer {
                 Some(Ok(answer)) => {
                     if let Some(FromStore::Deliveries(it)) = answer.message {
                         self.has_encrypted_events |= it.deliveries.iter().any(is_encrypted);
-                        self.attachment.unsent.deliveries = it.deliveries.into();
+                        self.attachment.unsent = Unsent(it.deliveries.into());
                     }
                     Ok(())
                 }
@@ -329,30 +325,34 @@ impl Unsent {
         presenter: &mut Presenter,
         sent: &mut Sent,
     ) -> Result<Vec<api::ReadResponse>, Status> {
-        while !self.page.is_full()
-            && let Some(delivery) = self.deliveries.front()
+        let mut page = PageBuilder::default();
+        while !page.is_full()
+            && let Some(delivery) = self.0.front()
         {
             if let Some(event) = delivery.event.clone().map(Event::of_group) {
-                let retries = Some(delivery.attempt.saturating_sub(1));
-                let event = event.fields();
                 if presenter.lacks_target(&event) {
-                    Box::pin(presenter.targets.resolve(self.links())).await?;
+                    if !page.is_empty() {
+                        break;
+                    }
+                    Box::pin(presenter.targets.resolve(self.upcoming())).await?;
                 }
-                let settled_by = presenter.present(&event, retries, &mut self.page);
-                sent.insert(settled_by, delivery.id);
+                let retries = Some(delivery.attempt.saturating_sub(1));
+                sent.insert(presenter.present(&event.fields(), retries, &mut page), delivery.id);
             }
-            self.deliveries.pop_front();
+            self.0.pop_front();
         }
-        if self.deliveries.is_empty() {
-            self.deliveries.shrink_to_fit();
+        if self.0.is_empty() {
+            self.0.shrink_to_fit();
         }
-        Ok(std::mem::take(&mut self.page).finish())
+        Ok(page.finish())
     }
 
-    fn links(&self) -> Vec<Link> {
-        let events = self.deliveries.iter().filter_map(|delivery| delivery.event.as_ref());
-        let links = events.filter_map(|it| Link::of(it.position, &it.event_type, &it.data));
-        links.take(limits::KURRENTDB_TARGETS_MAX).collect()
+    fn upcoming(&self) -> Upcoming {
+        let mut upcoming = Upcoming::default();
+        for event in self.0.iter().filter_map(|delivery| delivery.event.as_ref()) {
+            upcoming.add(event.position, &event.event_type, &event.data);
+        }
+        upcoming
     }
 }
 

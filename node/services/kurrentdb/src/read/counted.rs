@@ -112,20 +112,23 @@ impl Reading {
             if self.origin.take_if(|edge| *edge == Edge::First).is_some() {
                 self.presenter.present(&ORIGIN, None, &mut page);
                 self.left -= 1;
+            } else if let Some(upcoming) =
+                self.cursor.selection.unresolved(self.unsent.as_slice(), &self.presenter)
+            {
+                if !page.is_empty() {
+                    break;
+                }
+                Box::pin(self.presenter.targets.resolve(upcoming)).await?;
             } else if let Some(event) = self.unsent.next().map(Event::with_tombstone) {
                 let event = event.fields();
                 if self.cursor.selection.shows(&event) {
-                    if self.presenter.lacks_target(&event) {
-                        let links = self.cursor.selection.links(event, self.unsent.as_slice());
-                        Box::pin(self.presenter.targets.resolve(links)).await?;
-                    }
                     self.presenter.present(&event, None, &mut page);
                     (self.left, self.has_sent) = (self.left - 1, true);
                 }
             } else if !page.is_empty() && !self.cursor.is_complete() {
                 return Ok((page.finish(), false));
             } else if let Some(batch) = self.cursor.next().await? {
-                page.reserve(batch.events.len().min(self.left as usize));
+                page.expect(batch.events.len().min(self.left as usize));
                 self.unsent = batch.events.into_iter();
             } else {
                 if self.origin.take().is_some() {

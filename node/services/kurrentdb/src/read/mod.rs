@@ -13,7 +13,7 @@ mod targets;
 pub use event::{Event, Fields};
 pub use page::PageBuilder;
 pub use presenter::Presenter;
-use reckon_base::limits::{KURRENTDB_LAST_EVENT_TIMEOUT, KURRENTDB_TARGETS_MAX};
+use reckon_base::limits::KURRENTDB_LAST_EVENT_TIMEOUT;
 use reckon_engine::engine::StateReader;
 use reckon_kurrentdb_api::read_options::{Extent, Source as Given};
 use reckon_kurrentdb_api::read_response::Content;
@@ -21,7 +21,7 @@ use reckon_kurrentdb_api::{self as api, in_all, in_stream};
 use reckon_requests::answer::Pages;
 use reckon_requests::budgeted::hand_over_pages;
 use reckon_security::right::Action;
-pub use targets::Link;
+pub use targets::Upcoming;
 use tokio::time::timeout;
 use tonic::{Request, Response, Status};
 
@@ -89,12 +89,16 @@ impl Selection {
                 .is_none_or(|it| it.matches(ORIGIN.stream_id, ORIGIN.event_type))
     }
 
-    /// A link, and the next ones that clients see.
-    fn links<'a>(&self, first: Fields<'a>, later: &'a [Event]) -> Vec<Link> {
-        let later = later.iter().map(Event::fields).filter(|event| self.shows(event));
-        let events = [first].into_iter().chain(later);
-        let links = events.filter_map(|it| Link::of(it.position, it.event_type, it.data));
-        links.take(KURRENTDB_TARGETS_MAX).collect()
+    /// The unsent events that clients see, if the first one is a link without its target.
+    fn unresolved(&self, unsent: &[Event], presenter: &Presenter) -> Option<Upcoming> {
+        let lacks_target =
+            |first: &&Event| presenter.lacks_target(first) && self.shows(&first.fields());
+        unsent.first().filter(lacks_target)?;
+        let mut upcoming = Upcoming::default();
+        for event in unsent.iter().map(Event::fields).filter(|event| self.shows(event)) {
+            upcoming.add(event.position, event.event_type, event.data);
+        }
+        Some(upcoming)
     }
 
     /// Whether clients see an event that the store has returned for the source.

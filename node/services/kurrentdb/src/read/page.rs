@@ -32,7 +32,8 @@ pub struct PageBuilder {
     events: Writer,
     /// The index of each event's message, and its length in `events`.
     lengths: Vec<(usize, usize)>,
-    has_ended: bool,
+    /// The number of events for which the first one reserves space.
+    expected: usize,
 }
 
 /// Writes the fields of protobuf messages. Their numbers must be below 16.
@@ -40,10 +41,8 @@ pub struct PageBuilder {
 struct Writer(Vec<u8>);
 
 impl PageBuilder {
-    pub fn reserve(&mut self, events: usize) {
-        self.messages.reserve(events + 1);
-        self.lengths.reserve(events);
-        self.events.0.reserve(events * USUAL_EVENT_BYTES);
+    pub const fn expect(&mut self, events: usize) {
+        self.expected = events;
     }
 
     pub fn add(&mut self, content: Content) {
@@ -51,6 +50,11 @@ impl PageBuilder {
     }
 
     pub fn add_event(&mut self, presented: &Presented<'_>) {
+        if let events @ 1.. = std::mem::take(&mut self.expected) {
+            self.messages.reserve(events + 1);
+            self.lengths.reserve(events);
+            self.events.0.reserve(events * USUAL_EVENT_BYTES);
+        }
         let start = self.events.0.len();
         for (field, fields) in [(1, &presented.event), (2, &presented.link)] {
             if let Some(fields) = fields {
@@ -70,12 +74,7 @@ impl PageBuilder {
     }
 
     pub const fn is_full(&self) -> bool {
-        self.events.0.len() >= limits::READ_PAGE_BYTES_MAX || self.has_ended
-    }
-
-    /// Makes the page full.
-    pub const fn end(&mut self) {
-        self.has_ended = true;
+        self.events.0.len() >= limits::READ_PAGE_BYTES_MAX
     }
 
     pub fn finish(mut self) -> Page {

@@ -55,9 +55,11 @@ impl Presenter {
         }
     }
 
-    /// Whether the event is a link that [`Self::targets`] must resolve before it is presented.
-    pub fn lacks_target(&self, stored: &Fields<'_>) -> bool {
-        self.resolves(stored) && !self.targets.has(stored.position)
+    /// Whether the event is a link that [`Self::targets`] must resolve before it is presented. The page should end
+    /// before it: no share covers that page meanwhile.
+    pub fn lacks_target(&self, event: &Event) -> bool {
+        let stored = self.resolves_links.then(|| event.fields());
+        stored.is_some_and(|stored| self.resolves(&stored) && !self.targets.has(stored.position))
     }
 
     /// Adds an event to a page. Returns the id by which a consumer settles it.
@@ -69,10 +71,6 @@ impl Presenter {
     ) -> Uuid {
         let is_resolved = self.resolves(stored);
         let target = if is_resolved { self.targets.take().map(Event::Stored) } else { None };
-        if is_resolved && self.targets.is_empty() {
-            // The share of these targets covers no further ones.
-            page.end();
-        }
         self.has_encrypted_targets |=
             matches!(&target, Some(Event::Stored(event)) if event.key_id().is_some());
         let of_view = self.view.as_mut().map(|view| view.link_to(stored));

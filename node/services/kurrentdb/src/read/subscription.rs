@@ -16,7 +16,7 @@ use tonic::Status;
 
 use super::cursor::{Cursor, Range};
 use super::skips::Skips;
-use super::{Event, ORIGIN, Page, PageBuilder, Place, Presenter, Selection};
+use super::{Event, Fields, ORIGIN, Page, PageBuilder, Place, Presenter, Selection, Upcoming};
 use crate::refusal::stream_deleted;
 use crate::source::Source;
 use crate::{Store, wire_position};
@@ -146,11 +146,16 @@ impl Subscription {
     async fn next_page(&mut self) -> Result<Page, Status> {
         let mut page = PageBuilder::default();
         while !page.is_full() {
-            if let Some(event) = self.unsent.next().map(Event::with_tombstone) {
-                self.examine(event, &mut page).await?;
+            if let Some(upcoming) = self.unresolved() {
+                if !page.is_empty() {
+                    break;
+                }
+                Box::pin(self.presenter.targets.resolve(upcoming)).await?;
+            } else if let Some(event) = self.unsent.next().map(Event::with_tombstone) {
+                self.examine(&event, &mut page);
             } else if page.is_empty() {
                 self.receive(&mut page).await?;
-                page.reserve(self.unsent.len());
+                page.expect(self.unsent.len());
             } else {
                 break;
             }
@@ -158,27 +163,33 @@ impl Subscription {
         Ok(page.finish())
     }
 
-    async fn examine(&mut self, event: Event, page: &mut PageBuilder) -> Result<(), Status> {
+    fn unresolved(&self) -> Option<Upcoming> {
+        let unsent = self.unsent.as_slice();
+        let upcoming = self.cursor.selection.unresolved(unsent, &self.presenter)?;
+        (self.number_of(&unsent.first()?.fields()) >= self.next).then_some(upcoming)
+    }
+
+    /// The version in a stream, or else the position.
+    const fn number_of(&self, event: &Fields<'_>) -> u64 {
+        if self.is_of_stream() { event.version } else { event.position }
+    }
+
+    fn examine(&mut self, event: &Event, page: &mut PageBuilder) {
         let event = event.fields();
-        let at = if self.is_of_stream() { event.version } else { event.position };
+        let at = self.number_of(&event);
         // A read can overlap the follower stream after it.
         if at < self.next {
-            return Ok(());
+            return;
         }
         self.next = at + 1;
         if self.cursor.selection.shows(&event) {
             self.last_revision = Some(at);
-            if self.presenter.lacks_target(&event) {
-                let links = self.cursor.selection.links(event, self.unsent.as_slice());
-                Box::pin(self.presenter.targets.resolve(links)).await?;
-            }
             self.presenter.present(&event, None, page);
         }
         self.since_checkpoint += 1;
         if self.checkpoint_events.is_some_and(|events| self.since_checkpoint >= events) {
             self.add_checkpoint(page);
         }
-        Ok(())
     }
 
     /// Waits for the next events, or for progress without events.

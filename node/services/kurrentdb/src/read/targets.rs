@@ -3,7 +3,8 @@
 use std::collections::VecDeque;
 use std::sync::Arc;
 
-use reckon_base::budget::{Fitted, Room};
+use reckon_base::budget::{Fitted, Part, Room, Share};
+use reckon_base::limits;
 use reckon_base::offload::Lane;
 use reckon_engine::engine::{ReadError, RecordedEvent, StateReader, StreamRead};
 use reckon_kurrentdb_api as api;
@@ -16,9 +17,20 @@ use tonic::Status;
 use crate::Store;
 use crate::source::own_stream;
 
+/// The memory of an event that waits for its presentation, without its data.
+const UNSENT_EVENT_BYTES: usize = 512;
+
+/// The rest of a page, from a link on.
+#[derive(Debug, Default)]
+pub struct Upcoming {
+    /// Only the first ones.
+    links: Vec<Link>,
+    bytes: usize,
+}
+
 /// An event of the type `$>`.
 #[derive(Debug)]
-pub struct Link {
+struct Link {
     position: u64,
     /// The stream and the version that it names. `None`: it names none, or one that the caller may not read.
     target: Option<(String, u64)>,
@@ -31,30 +43,30 @@ pub struct Targets {
     caller: Option<Arc<Caller>>,
     found: VecDeque<Found>,
     fitted: Fitted,
+    /// The share of the rest of the page, while it has unresolved links.
+    upcoming: Option<Share>,
 }
 
 /// The position of a link, and its target if that is readable.
 type Found = (u64, Option<RecordedEvent>);
 
-impl Link {
-    /// `None`: the event is no link.
-    pub fn of(position: u64, event_type: &str, data: &[u8]) -> Option<Self> {
-        (event_type == api::LINK_TYPE).then(|| {
+impl Upcoming {
+    /// Adds the next event of the page.
+    pub fn add(&mut self, position: u64, event_type: &str, data: &[u8]) {
+        self.bytes += data.len() + UNSENT_EVENT_BYTES;
+        // One more shows that a further page of targets follows.
+        if event_type == api::LINK_TYPE && self.links.len() <= limits::KURRENTDB_TARGETS_MAX {
             let parts = str::from_utf8(data).ok().and_then(|text| text.split_once('@'));
             let target =
                 parts.and_then(|(version, name)| Some((name.to_owned(), version.parse().ok()?)));
-            Self { position, target }
-        })
+            self.links.push(Link { position, target });
+        }
     }
 }
 
 impl Targets {
     pub fn new(store: Store, caller: Option<Arc<Caller>>) -> Self {
-        Self { store, caller, found: VecDeque::new(), fitted: Fitted::default() }
-    }
-
-    pub fn is_empty(&self) -> bool {
-        self.found.is_empty()
+        Self { store, caller, found: VecDeque::new(), fitted: Fitted::default(), upcoming: None }
     }
 
     /// Whether the link at this position is the next one that is resolved.
@@ -73,8 +85,12 @@ impl Targets {
     }
 
     /// Resolves the first links, as far as the budget has room, and at least one.
-    pub async fn resolve(&mut self, mut links: Vec<Link>) -> Result<(), Status> {
+    pub async fn resolve(&mut self, Upcoming { mut links, bytes }: Upcoming) -> Result<(), Status> {
         self.found.clear();
+        let holder = &self.store.holder;
+        self.upcoming = (bytes > limits::SMALL_PAGE_BYTES_MAX)
+            .then(|| holder.budget().charge(Part::Ahead, bytes));
+        self.upcoming.iter().for_each(|share| holder.adopt(share));
         for link in &mut links {
             if let Some((stream_id, _)) = &link.target
                 && !self.may_read(stream_id).await
@@ -92,6 +108,7 @@ impl Targets {
             (self.found, self.fitted) =
                 admission::read_in(Lane::Reads, &member, self.store.step_deadline(), read).await?;
         }
+        self.upcoming.take_if(|_| self.found.len() == links.len());
         Ok(())
     }
 
@@ -111,7 +128,7 @@ fn read_targets(
     let bytes_of = |(_, target): &Found| target.as_ref().map_or(0, RecordedEvent::bytes);
     let mut found = VecDeque::new();
     let mut bytes = 0;
-    for link in links.iter().take(room.events_max) {
+    for link in links.iter().take(room.events_max.min(limits::KURRENTDB_TARGETS_MAX)) {
         let target = match &link.target {
             Some((stream_id, version)) => shown_event(reader, stream_id, *version, now_us),
             None => Ok(None),
