@@ -177,21 +177,17 @@ async fn invalid_aggregation_is_refused_with_field() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn state_without_room_is_refused() {
+async fn aggregation_without_room_waits_for_its_turn() {
     let store = Store::start_with(1, &["limits.budget_bytes=2400000"]);
     store.ready().await;
     let node = &store.nodes[0];
-    append(node, "a", &vec!["{}"; 9 * limits::READ_PAGE_EVENTS_MAX]).await;
+    append(node, "a", &vec!["{}"; limits::READ_PAGE_EVENTS_MAX + 1]).await;
     // Each keeps its set of streams while critical memory delays its pages.
     node.use_memory(88);
     node.cluster().check_memory(v1::CheckMemoryRequest {}).await.unwrap();
-    let mut running: FuturesUnordered<_> =
-        (0..2).map(|_| async { client(node).aggregate(fold(of_prefix("a"))).await }).collect();
-    let first = running.next().await.unwrap();
-    assert!(first.as_ref().is_err_and(|it| it.message().contains("state")), "{first:?}");
-    assert_eq!(refused(first, Reason::TooManyRequests, "limit"), "limits.budget_bytes");
-    node.use_memory(10);
-    running.next().await.unwrap().unwrap();
+    let running: FuturesUnordered<_> = (0..3).map(|_| state(node, fold(of_prefix("a")))).collect();
+    let events: Vec<_> = running.map(|(_state, events)| events).collect().await;
+    assert_eq!(events, [limits::READ_PAGE_EVENTS_MAX as u64 + 1; 3]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

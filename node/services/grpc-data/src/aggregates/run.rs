@@ -74,13 +74,26 @@ impl Run<'_> {
         let mut selection = Arc::new(selection);
         let start = Arc::new(start);
         let mut ignored: Option<String> = None;
+        let mut turn = None;
         for _attempt in 0..limits::AGGREGATION_ATTEMPTS_MAX {
             let start = Arc::clone(&start);
-            let (events, base, mut partial) = self.begin(&selection, move |it| start(it)).await?;
+            let kept = KeptState::new(self.budget).covered_by(turn.clone());
+            let reading = async {
+                let (events, base, partial) =
+                    self.begin(&selection, kept, move |it| start(it)).await?;
+                let (partial, outcome) = self.aggregate_pages(&events, partial).await?;
+                Ok((events, base, partial, outcome))
+            };
+            let (events, base, mut partial, mut outcome) = match reading.await {
+                Err(status) if lacks_room(&status) => {
+                    turn = Some(Arc::new(self.wait_for_turn().await?));
+                    continue;
+                }
+                read => read?,
+            };
             if let Some(notice) = &ignored {
                 partial.covered.snapshot_notice.clone_from(notice);
             }
-            let (mut partial, mut outcome) = self.aggregate_pages(&events, partial).await?;
             partial.covered.filter_failures = events.take_filter_failures();
             partial.covered.erased_events += events.hidden_by_erasure();
             if let Some(seen) = partial.versions.take().filter(|_| outcome.is_ok()) {
@@ -122,16 +135,24 @@ impl Run<'_> {
         Err(wire::events_removed(limits::AGGREGATION_ATTEMPTS_MAX))
     }
 
+    /// Waits, without a state, until the budget has room for the largest one.
+    async fn wait_for_turn(&self) -> Result<Share, Status> {
+        let holder = self.budget.holder(None);
+        let turn =
+            holder.take(limits::AGGREGATE_STATE_BYTES_MAX + limits::AGGREGATED_STREAMS_BYTES);
+        admission::wait_for_turn(self.deadline.next(), turn).await
+    }
+
     /// Returns the selected events, the snapshot before them, and its state.
     async fn begin<A: Aggregate>(
         &self,
         selection: &Arc<Selection>,
+        kept: KeptState,
         start: impl FnOnce(Option<Snapshot>) -> Result<A, Status> + Send + 'static,
     ) -> Result<(Arc<Events>, Option<SnapshotInfo>, Partial<A>), Status> {
         let selection = Arc::clone(selection);
         let upcaster = self.upcaster.clone();
         let versions = self.versions.clone();
-        let kept = KeptState::new(self.budget);
         self.look(move |reader| {
             let mut events = selection.open(reader, upcaster.as_ref())?;
             let FoldStart { snapshot, notice } = std::mem::take(&mut events.base);
@@ -155,7 +176,7 @@ impl Run<'_> {
         .await?
     }
 
-    /// Aggregates all pages, until an error. The outer error means that the deadline has passed.
+    /// Aggregates all pages, until an error. The outer error means that the deadline has passed, or that the state has no room.
     async fn aggregate_pages<A: Aggregate>(
         &self,
         events: &Arc<Events>,
@@ -179,6 +200,8 @@ impl Run<'_> {
             }
             next = match added {
                 Ok(next) => next,
+                // The state has no share, so it must not wait for the final checks.
+                Err(status) if lacks_room(&status) => return Err(status),
                 Err(status) => return Ok((partial, Err(status))),
             };
             if next.is_some() && ahead.is_none() {
@@ -244,6 +267,10 @@ impl Run<'_> {
         })
         .await
     }
+}
+
+fn lacks_room(status: &Status) -> bool {
+    Reason::of(status) == Some(Reason::TooManyRequests)
 }
 
 fn upcast_failures(page: &[Converted]) -> Option<v1::UpcastFailures> {

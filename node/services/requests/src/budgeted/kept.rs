@@ -1,5 +1,7 @@
 //! The shares of memory that a handler keeps for a while, and whose size changes meanwhile.
 
+use std::sync::Arc;
+
 use reckon_base::budget::{Budget, Part, Share};
 use reckon_base::limits;
 use tonic::Status;
@@ -9,6 +11,7 @@ use tonic::Status;
 pub struct KeptState {
     budget: Budget,
     share: Share,
+    turn: Option<Arc<Share>>,
 }
 
 /// The appends that a call with many of them has received and not answered.
@@ -22,13 +25,19 @@ pub struct UnansweredAppends {
 
 impl KeptState {
     pub fn new(budget: &Budget) -> Self {
-        Self { budget: budget.clone(), share: budget.charge(Part::States, 0) }
+        Self { budget: budget.clone(), share: budget.charge(Part::States, 0), turn: None }
+    }
+
+    /// `turn` covers the largest state that the read can have.
+    #[must_use]
+    pub fn covered_by(self, turn: Option<Arc<Share>>) -> Self {
+        Self { turn, ..self }
     }
 
     /// Fails if other reads have left no room. To wait instead could block all of them, because each keeps its state.
     pub fn resize(&mut self, bytes: usize) -> Result<(), Status> {
         let counted_bytes = if bytes > limits::SMALL_PAGE_BYTES_MAX { bytes } else { 0 };
-        if self.share.try_resize(counted_bytes) {
+        if self.turn.is_some() || self.share.try_resize(counted_bytes) {
             return Ok(());
         }
         Err(super::refusal(&self.budget, Part::States, bytes, "reads with a state of this size"))
