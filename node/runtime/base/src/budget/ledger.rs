@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 /// What bytes are taken for. Each use has its own part of the budget, so readers never take the reserve of appends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// The state of follower streams and consumers.
+    /// The state of follower streams, watches and consumers.
     Streams,
     /// The state of all other reads.
     Reads,
@@ -13,7 +13,7 @@ pub enum Part {
     Buffers,
     /// Pages that could be smaller, or could be read later. They share the part of [`Self::Pages`], and never fill it.
     Ahead,
-    /// Events and snapshots that are too large for a small page. Only for these do readers wait.
+    /// Events and snapshots that are too large for a small page, and states without room. Only for these do readers wait.
     Pages,
     /// What aggregations, chains of causes and reads of archives keep between their pages.
     States,
